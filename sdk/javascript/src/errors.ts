@@ -103,6 +103,11 @@ export class WaitTimeoutError extends MillraceError {
   override readonly name: string = 'WaitTimeoutError'
 }
 
+/** A job completed, but its result was too large, had no JSON form, or did not fit on the broker's disk. */
+export class ResultDroppedError extends MillraceError {
+  override readonly name: string = 'ResultDroppedError'
+}
+
 /** Throw this from a job handler to fail the job without further attempts. */
 export class NonRetryableError extends Error {
   override readonly name: string = 'NonRetryableError'
@@ -115,13 +120,14 @@ export class SnoozeError extends Error {
   override readonly name: string = 'SnoozeError'
   readonly delayMs: number
 
-  /** @throws InvalidRequestError unless the delay is from 0 to 366 days */
+  /**
+   * A negative delay, as for a time that has passed, counts as 0.
+   * @throws InvalidRequestError if the delay is not a number, or is longer than 366 days
+   */
   constructor(delayMs: number) {
-    if (!(typeof delayMs === 'number' && delayMs >= 0 && delayMs <= SNOOZE_MS_MAX))
-      throw new InvalidRequestError(
-        `a snooze must be from 0 to ${SNOOZE_MS_MAX} ms (366 days); got ${delayMs}`,
-      )
+    if (!(typeof delayMs === 'number' && delayMs <= SNOOZE_MS_MAX))
+      throw new InvalidRequestError(`a snooze must be at most ${SNOOZE_MS_MAX} ms (366 days); got ${delayMs}`)
     super(`the job is snoozed for ${delayMs} ms`)
-    this.delayMs = Math.ceil(delayMs)
+    this.delayMs = Math.max(0, Math.ceil(delayMs))
   }
 }

@@ -483,16 +483,40 @@ it('shows the tested example in its quick start', () => {
 })
 
 describe('mistakes in the application', () => {
-  it('logs the error that a job handler throws', async () => {
+  it('logs the error that a job handler throws, as an error only if it is final', async () => {
     const log = vi.spyOn(console, 'error').mockImplementation(() => {})
-    onTestFinished(() => log.mockRestore())
+    const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
+    onTestFinished(() => void vi.restoreAllMocks())
     const { queues, jobs, name } = connect()
-    await queues.set(name, { retry: { attempts: 1 } })
+    await queues.set(name, { retry: { attempts: 2, delayMs: 0 } })
     const { id } = await jobs.enqueue(name, null)
     const error = new TypeError('no address')
     const worker = jobs.worker(name, () => Promise.reject(error))
     await jobs.waitFor(name, id)
     await worker.stop()
-    expect(log).toHaveBeenCalledWith(`millrace: attempt 1 of job ${id} failed:`, error)
+    expect(warn.mock.calls).toEqual([
+      [`millrace: attempt 1 of job ${id} failed, and will be retried:`, error],
+    ])
+    expect(log.mock.calls).toEqual([[`millrace: attempt 2 of job ${id} failed permanently:`, error]])
+  })
+
+  it('logs an at-most-once job that a shutdown interrupts, and returns one that has not started', async () => {
+    const log = vi.spyOn(console, 'error').mockImplementation(() => {})
+    onTestFinished(() => log.mockRestore())
+    const { queues, jobs, name } = connect()
+    await queues.set(name, { atMostOnce: true })
+    const { id } = await jobs.enqueue(name, null)
+    await jobs.worker(name, () => {}).stop()
+    expect(await jobs.get(name, id)).toMatchObject({ state: 'waiting', attempt: 0 })
+    const worker = jobs.worker(name, (_, signal) => {
+      void worker.stop({ timeoutMs: 0 })
+      return new Promise((resolve) => signal.addEventListener('abort', resolve))
+    })
+    await worker.done
+    expect(await jobs.get(name, id)).toMatchObject({ state: 'failed', errorType: 'WorkerStopped' })
+    expect(log).toHaveBeenCalledWith(
+      `millrace: attempt 1 of job ${id} failed permanently:`,
+      expect.any(Error),
+    )
   })
 })

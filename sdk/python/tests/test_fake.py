@@ -47,6 +47,22 @@ def test_runs_tasks_in_their_hooks_after_their_dependencies(fake: FakeBroker) ->
     assert (job.result(), names) == ([9], ["square", "total"])
 
 
+def test_each_task_has_its_own_deduplication_ids(fake: FakeBroker) -> None:
+    client = Millrace()
+    tasks = [client.task(name=name, deduplication_id=17)(lambda: None) for name in ("ship", "bill")]
+    ship, bill, again = (task.enqueue().id for task in (*tasks, tasks[0]))
+    assert ship == again != bill
+    found = client.jobs.find("default", 17, name="ship")
+    assert found is not None
+    assert found.id == ship
+
+
+def test_at_most_once_overrides_the_attempts_and_stalls(fake: FakeBroker) -> None:
+    pay = Millrace().task(name="pay", at_most_once=True)(lambda: None)
+    pay.options(retry={"attempts": 5, "jitter": 0}).enqueue()
+    assert fake.jobs[0].retry == {"attempts": 1, "stalls": 0, "jitter": 0}
+
+
 def test_each_run_is_one_attempt(fake: FakeBroker) -> None:
     Millrace().jobs.enqueue("fake", 1, retry={"attempts": 2})
     with pytest.raises(AssertionError, match="no handler"):

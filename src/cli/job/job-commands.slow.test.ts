@@ -29,6 +29,14 @@ it('creates, shows, lists and deletes a queue', async () => {
   expect((await cli('job enqueue mail 1')).exitCode).toBe(3)
 })
 
+it('sets the retry policy for --at-most-once', async () => {
+  await cli('queue set once --attempts 5 --retry-delay 1s')
+  expect(jsonOf(await cli('queue set once --at-most-once --json'))).toMatchObject([
+    { retry: { attempts: 1, stalls: 0, delay_ms: 1_000 } },
+  ])
+  expect((await cli('job enqueue once 1 --at-most-once --attempts 2')).exitCode).toBe(2)
+})
+
 it('enqueues, shows, cancels and retries a job without changing its payload', async () => {
   await cli('queue set exact')
   const enqueue = () => cli("job enqueue exact '[9007199254740993,\n1.0]' --deduplication-id a")

@@ -31,6 +31,7 @@ import {
   parseDurationMs,
   parseNonNegative,
 } from '../common/option-parsers.ts'
+import { toRetry } from '../job/retry-options.ts'
 import {
   parseZonedTime,
   type ScheduleTimingOptions,
@@ -55,6 +56,7 @@ interface SetOptions extends Omit<ScheduleTimingOptions, 'name'>, DefinitionOpti
   readonly overlap?: OverlapPolicy
   readonly priority?: number
   readonly attempts?: number
+  readonly atMostOnce?: boolean
   readonly retryDelay?: number
   readonly deadline?: number
   readonly name?: string
@@ -138,7 +140,7 @@ function buildChanges(
       headers: options.header,
       name: options.name,
       priority: options.priority,
-      retry: unlessEmpty({ attempts: options.attempts, delay_ms: options.retryDelay }),
+      retry: toRetry(options),
       timeout_ms: options.timeout,
       group: options.group,
     },
@@ -238,6 +240,7 @@ function withTargetOptions(command: CliCommand): CliCommand {
       "maximum number of attempts per job, including the first (default: the queue's)",
       parseCount,
     )
+    .option('--at-most-once', "never start a run's job twice, even after a crash or a shutdown of its worker")
     .option(
       '--retry-delay <duration>',
       "delay before the first retry of a job; doubles with each retry (default: the queue's)",

@@ -53,7 +53,7 @@ test.each([1, 2])('a take of %i jobs skips a corrupt payload, which uses no atte
     const init = { method, headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
     return (await cluster.done(fetch(`${broker.httpUrl}/v1/queues/q${path}`, init))).json()
   }
-  await call('PUT', '', {})
+  await call('PUT', '', { retry: { attempts: 1, stalls: 0 } })
   for (const payload of ['damaged', 'intact']) await call('POST', '/jobs', { payload })
   // A restart empties the caches.
   await cluster.done(broker.restart())

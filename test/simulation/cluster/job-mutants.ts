@@ -99,6 +99,11 @@ export const JOB_MUTANTS: readonly JobMutant[] = [
     ],
   },
   {
+    name: 'jobs: an at-most-once job starts again after a release',
+    symptom: /started-twice/,
+    edits: [edit(`${JOBS}/job-leases.js`, 'isSafeToRepeat = false', 'isSafeToRepeat = true')],
+  },
+  {
     name: 'jobs: a snooze has no delay',
     symptom: /snooze/,
     edits: [edit(`${JOBS}/job-leases.js`, 'report.delayMs ?? 0', '0')],

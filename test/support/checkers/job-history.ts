@@ -26,6 +26,7 @@ export interface PlannedJob {
   /** The error type with which the broker must fail the job. */
   readonly errorType?: string | undefined
   readonly group?: string | undefined
+  readonly isAtMostOnce?: boolean
   /** The names of the jobs that must complete first. */
   readonly dependsOn?: readonly string[]
 }
@@ -67,6 +68,7 @@ type Rule =
   | 'early'
   | 'token-reused'
   | 'completed-twice'
+  | 'started-twice'
   | 'stale-accepted'
   | 'wrong-result'
   | 'dead-letters'
@@ -195,6 +197,8 @@ export class JobHistory {
     }
     this.#leases.set(`${id} ${token}`, lease)
     if (job.leases.push(lease) === 1) this.#checkDependencies(job)
+    else if (job.isAtMostOnce)
+      report('started-twice', `at-most-once job ${id} was leased again with token ${token}`)
     this.counts.leases++
     const previousToken = job.token
     job.token = Math.max(previousToken, token)

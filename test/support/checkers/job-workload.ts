@@ -83,6 +83,8 @@ const QUEUES = {
   flaky: CHECKED_QUEUE,
   /** Every attempt fails. */
   failing: { ...CHECKED_QUEUE, retry: { ...CHECKED_QUEUE.retry, attempts: 2 } },
+  /** Each job has one attempt, which fails or is interrupted. */
+  once: { ...CHECKED_QUEUE, retry: { attempts: 1, stalls: 0 } },
   /** Has no workers until the end, so its payloads must survive every trim of the log. */
   backlog: CHECKED_QUEUE,
   /** Its workers renew their leases, so that some outlast a failover. */
@@ -146,6 +148,7 @@ export class JobWorkload {
       () => this.#refill(),
       () => this.#pick([this.#operate, this.#pause, this.#hang]).call(this),
       () => this.#enqueueDuplicate(),
+      () => this.#interrupt(),
       () => this.#growLog(),
     ]
     await Promise.all(
@@ -257,6 +260,12 @@ export class JobWorkload {
     await this.#environment.sleep(this.#environment.random() * LEASE_MS)
     endPause()
     await this.#post('operator', 'queues/throttled/resume')
+  }
+
+  async #interrupt(): Promise<void> {
+    const plan = { ...failure(undefined), isAtMostOnce: true }
+    await this.#enqueue('once', [this.#planJob('once', 0, plan)], 'once')
+    await this.#workUnreliably('once')
   }
 
   async #hang(): Promise<void> {
@@ -402,7 +411,9 @@ function failure(errorType: string | undefined): Partial<PlannedJob> {
 
 function reportOf(queue: string, { id, token }: JobLease, action: JobReport['action']): JobReport {
   if (action !== 'complete') return { id, token, action }
-  return queue === 'failing' ? { id, token, action: 'fail' } : { id, token, action, result: token }
+  return queue === 'failing' || queue === 'once'
+    ? { id, token, action: 'fail' }
+    : { id, token, action, result: token }
 }
 
 function reportsRequest(queue: string, reports: readonly JobReport[]): JobRequest {

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { MillraceError } from '../errors.ts'
-import type { NewJob, Operations } from '../generated/models.ts'
+import type { NewJob, Operations, QueueSettings, Retry } from '../generated/models.ts'
 import type { Check, Content, Increment, JobBatch, NewHeader } from '../generated/paths.ts'
 import { type CounterValue, counterValue } from '../services/counters.ts'
 import { onAbort } from '../time.ts'
@@ -16,6 +16,7 @@ export interface RecordedJob extends NewJob {
   state: 'waiting' | 'running' | 'completed' | 'failed'
   /** The number of attempts so far. */
   attempt: number
+  /** Reading it throws `ResultDroppedError` if it could not be stored. */
   result?: unknown
 }
 
@@ -33,6 +34,8 @@ const DENIED_SECONDS = 60
 export class FakeBroker {
   readonly recorded: Recorded = { jobs: [], events: [], records: [], increments: [] }
   readonly denials = new Set<{ readonly name: string; readonly key: string | undefined }>()
+  /** The retry policies of the queues that `queues.set` has saved. */
+  readonly retries = new Map<string, Retry | undefined>()
   readonly #byKey = new Map<string, { body: unknown; response: object }>()
   #lastId = 0
 
@@ -91,8 +94,10 @@ export class FakeBroker {
       case 'post /v1/locks/{name}/renew':
       case 'delete /v1/locks/{name}':
         return { name, token: ++this.#lastId }
-      case 'put /v1/limits/{name}':
       case 'put /v1/queues/{queue}':
+        this.retries.set(queue, fromWire<QueueSettings>(body).retry)
+        return { name, ...(body as object) }
+      case 'put /v1/limits/{name}':
         return { name, ...(body as object) }
       case 'put /v1/schedules/{id}':
       case 'put /v1/webhooks/{id}':
@@ -111,7 +116,10 @@ export class FakeBroker {
       const { deduplicationId: key, debounce, dependsOn } = job
       if (dependsOn) job.dependsOn = dependsOn.map((id) => (id[0] === '#' ? ids[Number(id.slice(1))]! : id))
       const holds = (other: RecordedJob) =>
-        other.queue === queue && other.deduplicationId === key && (!debounce || other.state === 'waiting')
+        other.queue === queue &&
+        other.name === job.name &&
+        other.deduplicationId === key &&
+        (!debounce || other.state === 'waiting')
       const holder = key === undefined ? undefined : jobs.findLast(holds)
       const id = holder?.id ?? `job-${++this.#lastId}`
       if (holder === undefined) jobs.push({ id, queue, ...job, state: 'waiting', attempt: 0 })

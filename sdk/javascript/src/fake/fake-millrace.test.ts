@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest'
-import { FakeMillrace, NonRetryableError, SnoozeError } from '../node-client.ts'
+import { FakeMillrace, NonRetryableError, ResultDroppedError, SnoozeError } from '../node-client.ts'
 
 it.each(['direct', 'outbox'])('records %s calls', async (kind) => {
   const fake = new FakeMillrace()
@@ -62,6 +62,38 @@ it("rejects with a handler's error, and retries in the next run", async () => {
   await expect(fake.runJobs()).rejects.toThrow('temporary')
   await expect(fake.runJobs()).rejects.toThrow('final')
   expect(fake.recorded.jobs).toMatchObject([{ state: 'failed', attempt: 2 }])
+})
+
+it('ends the retries of a job with its last attempt', async () => {
+  const fake = new FakeMillrace()
+  await fake.queues.set('a', { retry: { attempts: 2 } })
+  fake.jobs.worker('a', ({ lastAttempt }) => Promise.reject(new Error(`last: ${lastAttempt}`)))
+  await fake.jobs.enqueue('a', 1)
+  await fake.jobs.enqueue('a', 2, { atMostOnce: true })
+  for (const isLast of [false, true, true]) await expect(fake.runJobs()).rejects.toThrow(`last: ${isLast}`)
+  expect(await fake.runJobs()).toEqual([])
+})
+
+it.each(['direct', 'outbox'])(
+  'deduplicates %s jobs by name, and treats a negative delay as 0',
+  async (kind) => {
+    const fake = new FakeMillrace()
+    const { jobs } = kind === 'direct' ? fake : fake.outbox()
+    for (const name of ['ship', 'bill', 'ship'])
+      await jobs.enqueue('a', 1, { name, deduplicationId: 17, delayMs: -5, atMostOnce: true })
+    const options = { delayMs: 0, retry: { attempts: 1, stalls: 0 } }
+    expect(fake.recorded.jobs).toMatchObject([{ name: 'ship', ...options }, { name: 'bill' }])
+    expect(new SnoozeError(-5).delayMs).toBe(0)
+  },
+)
+
+it('throws if a dropped result is read', async () => {
+  const fake = new FakeMillrace()
+  fake.jobs.worker('a', { parent: () => 1n, child: (job) => job.dependencyResults() })
+  const { id } = await fake.jobs.enqueue('a', 1, { name: 'parent' })
+  await fake.jobs.enqueue('a', 2, { name: 'child', dependsOn: [id] })
+  await expect(fake.runJobs()).rejects.toThrow(ResultDroppedError)
+  expect(() => fake.recorded.jobs[0]!.result).toThrow(ResultDroppedError)
 })
 
 it('denies a rate limit for one key, until that is undone', async () => {

@@ -1,7 +1,9 @@
 import { MillraceError, NonRetryableError, SnoozeError } from '../errors.ts'
+import type { Retry } from '../generated/models.ts'
 import { Millrace } from '../millrace.ts'
 import { completionOf } from '../services/job-attempt.ts'
 import { combineHandlers, type JobHandler } from '../services/job-handlers.ts'
+import { guardResult } from '../services/job-result.ts'
 import type { QueueTypes, UntypedQueues } from '../services/jobs.ts'
 import type { Outbox } from '../services/outbox.ts'
 import { rejectUnsupported } from '../services/outbox-connection.ts'
@@ -55,7 +57,8 @@ export class FakeMillrace<Types extends QueueTypes<Types> = UntypedQueues> exten
 
   /**
    * Runs one attempt of each waiting job that has a handler from `jobs.worker`, and returns those jobs. Jobs that a
-   * handler enqueues run too, unless they have a delay or `runAt`. Rejects with a handler's error; call it again to retry.
+   * handler enqueues run too, unless they have a delay or `runAt`. Rejects with a handler's error; call it again to retry,
+   * until the job has used its attempts.
    */
   async runJobs(queue?: keyof Types & string, ...extra: []): Promise<RecordedJob[]> {
     rejectExtraOptions([queue, ...extra])
@@ -73,11 +76,10 @@ export class FakeMillrace<Types extends QueueTypes<Types> = UntypedQueues> exten
       const isBlocked = parents.some((parent) => parent?.state !== 'completed')
       if (!worker || !isDue || isBlocked || job.queue !== (queue ?? job.queue)) continue
       attempted.push(job)
-      await runAttempt(
-        job,
-        worker.handler,
-        parents.map((parent) => parent!.result),
-      )
+      await runAttempt(job, worker.handler, parents as RecordedJob[], {
+        ...this.#broker.retries.get(job.queue),
+        ...job.retry,
+      })
     }
     return attempted
   }
@@ -86,20 +88,33 @@ export class FakeMillrace<Types extends QueueTypes<Types> = UntypedQueues> exten
 async function runAttempt(
   job: RecordedJob,
   handler: JobHandler,
-  dependencyResults: unknown[],
+  parents: readonly RecordedJob[],
+  { attempts = 3, stalls }: Retry,
 ): Promise<void> {
   job.state = 'running'
   job.attempt++
   const { payload, queue, state, result, delayMs, runAt, priority, retry, debounce, ...fields } = job
-  const running = createTestJob(JSON.parse(JSON.stringify(payload)), { ...fields, dependencyResults })
+  const [lastAttempt, atMostOnce] = [job.attempt >= attempts, attempts === 1 && stalls === 0]
+  const running = {
+    ...createTestJob(JSON.parse(JSON.stringify(payload)), { ...fields, lastAttempt, atMostOnce }),
+    dependencyResults: async () => parents.map((parent) => parent.result),
+  }
   try {
-    job.result = JSON.parse(
-      completionOf(await handler(running, new AbortController().signal)).result ?? 'null',
+    const {
+      result = 'null',
+      fields: { error },
+    } = completionOf(await handler(running, new AbortController().signal))
+    guardResult(
+      Object.assign(
+        job,
+        { state: 'completed' as const, result: JSON.parse(result) },
+        error && { error, errorType: 'ResultDropped' },
+      ),
     )
-    job.state = 'completed'
   } catch (error) {
-    job.state = error instanceof NonRetryableError ? 'failed' : 'waiting'
-    if (!(error instanceof SnoozeError)) throw error
+    const isSnoozed = error instanceof SnoozeError
+    job.state = error instanceof NonRetryableError || (lastAttempt && !isSnoozed) ? 'failed' : 'waiting'
+    if (!isSnoozed) throw error
     job.attempt--
   }
 }

@@ -1065,7 +1065,7 @@ export type ScheduleState = {
   "missed": number
   /** The next scheduled time that the schedule's current backfill (a run for each time in a past range) will run, or null if no backfill is in progress. */
   "backfill": string | null
-  /** Why a due schedule run cannot fire, such as a deleted target topic, a full or missing queue, dependencies that share no scheduled time, or a permission that the owner has lost. Null if the schedule is not blocked. */
+  /** Why a due schedule run cannot fire, such as a deleted target topic, a full or missing queue, an earlier job that no worker can run, dependencies that share no scheduled time, or a permission that the owner has lost. Null if the schedule is not blocked. */
   "blockedReason": string | null
   /** The user who last saved the definition, and with whose permissions it runs. Omitted if that client was not authenticated. */
   "owner"?: string

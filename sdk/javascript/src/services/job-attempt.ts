@@ -32,7 +32,7 @@ export interface AttemptContext {
   onReported(attempt: JobAttempt, outcome: AttemptOutcome, error: unknown): void
 }
 
-/** How an attempt at a job ended. `lost` means that the worker lost the lease, so the job can run again. */
+/** How an attempt at a job ended. `lost` means that the worker lost the lease, so the job can run again unless it is at-most-once. */
 export type AttemptOutcome = 'completed' | 'failed' | 'cancelled' | 'snoozed' | 'released' | 'lost'
 
 type ReportFields = Omit<JobReport, 'id' | 'token' | 'result'>
@@ -53,6 +53,7 @@ const PROGRESS_INTERVAL_MS = 1_000
 const LOG_LENGTH_MAX = 4_000
 const CONCURRENT_READS_MAX = 10
 const COMPLETE = { action: 'complete' } as const
+const SAFE_TO_REPEAT = { safe_to_repeat: true } as const
 
 /** One attempt at a leased job: runs the handler, renews the lease, and reports exactly one outcome. */
 export class JobAttempt {
@@ -60,6 +61,7 @@ export class JobAttempt {
   readonly #context: AttemptContext
   readonly #leaseStartMs: number
   readonly #cancellation = new AbortController()
+  #hasHandlerStarted = false
   #state: 'leased' | 'running' | 'hung' | 'ended' = 'leased'
   /** Why the signal was aborted. It replaces the handler's outcome, because the handler may return early. */
   #interruption: Ending | undefined
@@ -88,6 +90,7 @@ export class JobAttempt {
       const signal = (needsSignal ? this.#cancellation.signal : undefined) as AbortSignal
       if (timeoutMs !== undefined) this.#deadlineTimer = time.setTimer(timeoutMs, () => this.#timeOut())
       const job = Object.assign(new JobFunctions(this), this.job)
+      this.#hasHandlerStarted = true
       const result = await (this.#span ? this.#span.run(() => handler(job, signal)) : handler(job, signal))
       ending = completionOf(result)
     } catch (error) {
@@ -108,9 +111,10 @@ export class JobAttempt {
     })
   }
 
-  /** Stops the handler, and returns the job to its queue. */
+  /** Stops the handler, and returns the job to its queue. The broker fails an at-most-once job that has started. */
   release(): void {
-    this.#interrupt('released', `job ${this.job.id} was released, because its worker stopped`, 'release')
+    const outcome = this.job.atMostOnce && this.#hasHandlerStarted ? 'failed' : 'released'
+    this.#interrupt(outcome, `job ${this.job.id} was released, because its worker stopped`, 'release')
   }
 
   setProgress(percent: number): void {
@@ -177,9 +181,14 @@ export class JobAttempt {
   ): void {
     if (this.#interruption !== undefined || this.#state === 'ended') return
     const error = new LeaseLostError(message)
-    const ending: Ending = errorType
-      ? { outcome, fields: { action, error: message, error_type: errorType }, error }
-      : { outcome, fields: { action } }
+    const details = errorType
+      ? { error: message, error_type: errorType }
+      : !this.#hasHandlerStarted && SAFE_TO_REPEAT
+    const ending: Ending = {
+      outcome,
+      fields: { action, ...details },
+      ...((errorType || outcome === 'failed') && { error }),
+    }
     this.#interruption = ending
     if (this.#state === 'leased') {
       this.#onReturned(ending)
@@ -241,7 +250,7 @@ export function completionOf(result: unknown): Ending {
 function endingOf(error: unknown): Ending {
   // `instanceof` throws for a revoked Proxy.
   return !types.isProxy(error) && error instanceof SnoozeError
-    ? { outcome: 'snoozed', fields: { action: 'release', delay_ms: error.delayMs } }
+    ? { outcome: 'snoozed', fields: { action: 'release', delay_ms: error.delayMs, ...SAFE_TO_REPEAT } }
     : { outcome: 'failed', fields: { action: 'fail', ...describeFailure(error) }, error }
 }
 

@@ -13,6 +13,7 @@ import {
 import { type Input, toWire } from '../transport/spelling.ts'
 import { type Fence, isPermanent, type ListFilter, type Transport } from '../transport/transport.ts'
 import type { JobHandler, JobHandlers } from './job-handlers.ts'
+import { guardResult } from './job-result.ts'
 import { isTracing, traceSend } from './tracing.ts'
 import { Worker, type WorkerOptions } from './worker.ts'
 
@@ -20,18 +21,20 @@ import { Worker, type WorkerOptions } from './worker.ts'
 export interface JobOptions {
   /** The kind of job, such as `send-email`. A worker selects its handler by this name. */
   readonly name?: string | undefined
-  /** How long to wait before a worker can take the job. Default: 0. */
+  /** How long to wait before a worker can take the job. A negative delay counts as 0. Default: 0. */
   readonly delayMs?: number | undefined
   /** When a worker can take the job, instead of `delayMs`. A string is an RFC 3339 timestamp. */
   readonly runAt?: Date | string | undefined
   /** From 0 to 9. Workers receive jobs with a higher priority first. Default: 0. */
   readonly priority?: number | undefined
-  /** If a job with this ID is unfinished or was enqueued recently, you get that job instead of a new one. */
+  /** If a job with this ID and `name` is unfinished or was enqueued recently, you get that job instead of a new one. */
   readonly deduplicationId?: Key | undefined
-  /** Replaces a job with the same `deduplicationId` that is not running, or runs after one that is. */
+  /** Replaces a job with the same `name` and `deduplicationId` that is not running, or runs after one that is. */
   readonly debounce?: boolean | undefined
   /** Overrides fields of the queue's retry policy, such as `{ attempts: 5, delayMs: 1000 }`. */
   readonly retry?: Input<Retry> | undefined
+  /** Never starts the handler twice, even after a crash. It sets `{ attempts: 1, stalls: 0 }` in `retry`. */
+  readonly atMostOnce?: boolean | undefined
   /** Each attempt fails after this time. Default: the queue's `timeoutMs`. */
   readonly timeoutMs?: number | undefined
   /** A key such as a customer ID. Groups take turns, and the queue's group limits apply to each. */
@@ -54,6 +57,7 @@ export const JOB_OPTIONS = [
   'deduplicationId',
   'debounce',
   'retry',
+  'atMostOnce',
   'timeoutMs',
   'group',
   'dependsOn',
@@ -71,6 +75,7 @@ export type UntypedQueues = Record<string, { readonly payload: unknown }>
 type ResultOf<Type> = Type extends { readonly result: infer Result } ? Result : unknown
 type TypedJob<Type extends { readonly payload: unknown }> = Job & {
   payload: Type['payload']
+  /** Reading it throws `ResultDroppedError` if the job completed, but its result could not be stored. */
   result: ResultOf<Type> | null
 }
 
@@ -79,6 +84,11 @@ interface WaitOptions {
   readonly timeoutMs?: number | undefined
   /** Cancels the wait, but not the job. */
   readonly signal?: AbortSignal | undefined
+}
+
+interface LookupOptions {
+  /** The name of the job, or `''` for a job without one. Default: any name. */
+  readonly name?: string | undefined
 }
 
 const FINISHED_STATES: readonly Job['state'][] = ['completed', 'failed', 'cancelled']
@@ -156,7 +166,8 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
    */
   get<Name extends keyof Types & string>(queue: Name, id: string): Promise<TypedJob<Types[Name]>>
   get(queue: string, id: string, ...extra: []): Promise<Job> {
-    return this.#transport.request('get /v1/queues/{queue}/jobs/{id}', { path: { queue, id }, extra })
+    const input = { path: { queue, id }, extra }
+    return this.#transport.request('get /v1/queues/{queue}/jobs/{id}', input).then(guardResult)
   }
 
   /** Yields the jobs of a queue that match a filter, newest first, with their payloads and last errors. */
@@ -171,10 +182,9 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
   async find<Name extends keyof Types & string>(
     queue: Name,
     deduplicationId: Key,
-    ...extra: []
+    options: LookupOptions = {},
   ): Promise<TypedJob<Types[Name]> | null> {
-    rejectExtraOptions(extra)
-    for await (const { id } of this.list(queue, deduplicationFilter(deduplicationId))) {
+    for await (const { id } of this.list(queue, deduplicationFilter(deduplicationId, options))) {
       try {
         return await this.get(queue, id)
       } catch (error) {
@@ -188,10 +198,10 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
   async cancelByDeduplicationId(
     queue: keyof Types & string,
     deduplicationId: Key,
-    ...extra: []
+    options: LookupOptions = {},
   ): Promise<boolean> {
-    const body = { action: 'cancel', ...deduplicationFilter(deduplicationId) } as const
-    const input = { path: { queue }, extra, body }
+    const body = { action: 'cancel', ...deduplicationFilter(deduplicationId, options) } as const
+    const input = { path: { queue }, body }
     const { changed } = await this.#transport.request(
       'post /v1/queues/{queue}/job-actions',
       input,
@@ -258,7 +268,7 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
           if (isPermanent(error) || signal?.aborted || runtime.monotonicMs() >= deadlineMs) throw error
           return null
         })
-      if (job !== null && FINISHED_STATES.includes(job.state)) return job
+      if (job !== null && FINISHED_STATES.includes(job.state)) return guardResult(job)
       const remainingMs = Math.max(0, deadlineMs - runtime.monotonicMs())
       if (job !== null && remainingMs === 0)
         throw new WaitTimeoutError(`job ${id} was still ${job.state} after ${timeoutMs} ms`)
@@ -314,8 +324,9 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
 }
 
 /** An undefined ID would be omitted from the request, which would then select every job. */
-function deduplicationFilter(id: Key) {
-  if (typeof keyText(id) === 'string') return { deduplicationId: id }
+function deduplicationFilter(id: Key, options: LookupOptions) {
+  rejectUnknownOptions(options, ['name'])
+  if (typeof keyText(id) === 'string') return { deduplicationId: id, name: options.name }
   throw new InvalidRequestError(`the deduplication ID must be a string or an integer; got ${typeof id}`)
 }
 
@@ -329,18 +340,27 @@ export function encodeSingleJob(payload: unknown, options: JobOptions | undefine
 function encodeJob(payload: unknown, options: JobOptions | undefined): string {
   const json = `{"payload":${toJobValue("the job's payload", payload)}}`
   if (options === undefined) return json
+  const { delayMs, retry } = expandAtMostOnce(options)
   return withFields(json, {
     name: options.name,
-    delay_ms: options.delayMs,
+    delay_ms: typeof delayMs === 'number' && delayMs < 0 ? 0 : delayMs,
     run_at: options.runAt,
     priority: options.priority,
     deduplication_id: keyText(options.deduplicationId),
     debounce: options.debounce,
-    retry: options.retry && toWire({ $ref: 'Retry' }, options.retry),
+    retry: retry && toWire({ $ref: 'Retry' }, retry),
     timeout_ms: options.timeoutMs,
     group: keyText(options.group),
     depends_on: options.dependsOn,
   })
+}
+
+/** Replaces the shorthand `atMostOnce` with the retry policy that it stands for. */
+export function expandAtMostOnce<Options extends Pick<JobOptions, 'retry' | 'atMostOnce'>>({
+  atMostOnce,
+  ...others
+}: Options) {
+  return atMostOnce ? { ...others, retry: { ...others.retry, attempts: 1, stalls: 0 } } : others
 }
 
 /** Adds fields to a serialized object that is not empty. */

@@ -1,6 +1,7 @@
 import type { Queue, QueueSettings } from '../generated/models.ts'
 import type { Input } from '../transport/spelling.ts'
 import type { ListFilter, Transport } from '../transport/transport.ts'
+import { expandAtMostOnce, type JobOptions } from './jobs.ts'
 
 /** Manages worker queues. Calls for an unknown queue throw `QueueNotFoundError`, except for `set`. */
 export class Queues {
@@ -11,8 +12,13 @@ export class Queues {
   }
 
   /** Creates a queue, or replaces its settings and keeps its jobs. */
-  set(queue: string, settings: Input<QueueSettings> = {}, ...extra: []): Promise<Queue> {
-    return this.#transport.request('put /v1/queues/{queue}', { path: { queue }, extra, body: settings })
+  async set(
+    queue: string,
+    settings: Input<QueueSettings> & Pick<JobOptions, 'atMostOnce'> = {},
+    ...extra: []
+  ): Promise<Queue> {
+    const body = 'atMostOnce' in Object(settings) ? expandAtMostOnce(settings) : settings
+    return this.#transport.request('put /v1/queues/{queue}', { path: { queue }, extra, body })
   }
 
   /** Returns a queue's settings, its status and its job counts by state. */

@@ -8,7 +8,7 @@ export interface RunningJob<Payload = unknown> extends LeasedJob {
   readonly progress: (percent: number) => void
   /** Adds a line to the attempt's log, which keeps its last 4,000 characters. */
   readonly log: (line: string) => void
-  /** Reads the results of the jobs in `dependsOn`, in that order. */
+  /** Reads the results of the jobs in `dependsOn`, in that order. Rejects with `ResultDroppedError` if one was dropped. */
   readonly dependencyResults: () => Promise<unknown[]>
 }
 

@@ -1,11 +1,11 @@
-import { HungHandlerError, UnavailableError } from '../errors.ts'
+import { HungHandlerError, LeaseLostError, UnavailableError } from '../errors.ts'
 import type { LeasedJob } from '../generated/models.ts'
 import type { JobReportResult, LeasedJobs, NextJobsRequest } from '../generated/paths.ts'
 import type { RequestInput } from '../http-client.ts'
 import { DEFAULT_LEASE_MS, leaseTiming } from '../lease.ts'
 import { backoffMs, sleep } from '../time.ts'
 import { BATCH_ITEMS_MAX, Batcher } from '../transport/batcher.ts'
-import { logError, processName, uniqueId } from '../transport/node-runtime.ts'
+import { logError, logWarning, processName, uniqueId } from '../transport/node-runtime.ts'
 import { rejectUnknownOptions, validInteger } from '../transport/options.ts'
 import { fromWire } from '../transport/spelling.ts'
 import { isPermanent, LONG_POLL_MS_MAX, type Transport } from '../transport/transport.ts'
@@ -16,7 +16,9 @@ import {
   GRACE_MS,
   JobAttempt,
 } from './job-attempt.ts'
+import { describeFailure } from './job-failure.ts'
 import { combineHandlers, type JobHandler, type JobHandlers, type JobHook } from './job-handlers.ts'
+import { guardResult } from './job-result.ts'
 
 /** The options of a job worker. */
 export interface WorkerOptions<Payload = unknown> {
@@ -35,7 +37,7 @@ export interface WorkerOptions<Payload = unknown> {
   readonly onError?: ((error: unknown) => void) | undefined
   /**
    * Called after each attempt is reported, with the error if it failed or its result could not be sent. Default:
-   * log those errors to stderr.
+   * log a job's final failure with `console.error`, and an attempt that will be retried with `console.warn`.
    */
   readonly onOutcome?:
     | ((job: LeasedJob & { payload: Payload }, outcome: AttemptOutcome, error?: unknown) => void)
@@ -110,8 +112,9 @@ export class Worker {
       needsSignal,
       report: (report) => reports.add(queue, report),
       readResult: async (id, signal) =>
-        (await transport.call('get', '/v1/queues/{queue}/jobs/{id}', { path: { queue, id } }, { signal }))
-          .result,
+        guardResult(
+          await transport.request('get /v1/queues/{queue}/jobs/{id}', { path: { queue, id } }, { signal }),
+        ).result,
       onHung: (reason) => this.#onHung(reason),
       onHungReturned: () => this.#freeSlots(this.#excessHungCount-- > 0 ? 1 : 0),
       onReported: (attempt, outcome, error) => {
@@ -129,7 +132,8 @@ export class Worker {
 
   /**
    * Stops taking jobs, and waits for the running ones. After `timeoutMs` (default: 30 s), aborts their signals,
-   * waits up to 1 s more, and returns them to the queue without using an attempt. Only a wrong option rejects.
+   * waits up to 1 s more, and returns them to the queue without using an attempt. An at-most-once job fails instead.
+   * Only a wrong option rejects.
    */
   async stop(options: { readonly timeoutMs?: number | undefined } = {}): Promise<void> {
     rejectUnknownOptions(options, ['timeoutMs'])
@@ -311,7 +315,12 @@ function logCallbackError(error: unknown): void {
   logError('the onOutcome callback failed', error)
 }
 
-function logFailure({ id, attempt }: LeasedJob, outcome: AttemptOutcome, error?: unknown): void {
-  if (outcome === 'failed') logError(`attempt ${attempt} of job ${id} failed`, error)
+function logFailure(job: LeasedJob, outcome: AttemptOutcome, error?: unknown): void {
+  const { id, attempt, lastAttempt, atMostOnce } = job
+  if (outcome === 'failed' && !lastAttempt && describeFailure(error).retryable !== false)
+    logWarning(`attempt ${attempt} of job ${id} failed, and will be retried`, error)
+  else if (outcome === 'failed') logError(`attempt ${attempt} of job ${id} failed permanently`, error)
+  else if (outcome === 'lost' && atMostOnce)
+    logError(`at-most-once job ${id} failed`, error ?? new LeaseLostError('the worker lost its lease'))
   else if (outcome === 'completed' && error) logError(`job ${id} completed without its result`, error)
 }

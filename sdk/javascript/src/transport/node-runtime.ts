@@ -45,3 +45,8 @@ export function processName(): string {
 export function logError(context: string, error: unknown): void {
   console.error(`millrace: ${context}:`, error)
 }
+
+/** Logs an error that a retry may resolve, below the level that error trackers report. */
+export function logWarning(context: string, error: unknown): void {
+  console.warn(`millrace: ${context}:`, error)
+}

@@ -139,8 +139,8 @@ class FakeState:
                 if (queue, id) not in self._jobs:
                     raise error_for(404, {"type": "job-not-found", "detail": f"job {id} does not exist"})
                 return {**vars(self._jobs[queue, id]), "attempts": []}
-            case ["GET", "queues", queue, "jobs"] if body.keys() == {"deduplication_id"}:
-                job = self._find(queue, body["deduplication_id"])
+            case ["GET", "queues", queue, "jobs"] if body.keys() - {"name"} == {"deduplication_id"}:
+                job = self._find(queue, body["deduplication_id"], body.get("name"))
                 return {"jobs": [vars(job)] if job else []}
             case ["POST", "topics", topic, "records"]:
                 return {"records": [self._publish(RecordedRecord(topic, **body))]}
@@ -161,8 +161,8 @@ class FakeState:
             f"FakeBroker does not support {route[0]} /v1/{'/'.join(route[1:])}: mock the call"
         )
 
-    def _find(self, queue: str, key: str | None) -> RecordedJob | None:
-        jobs = reversed(self._jobs.values()) if key else ()
+    def _find(self, queue: str, key: str | None, name: str | None) -> RecordedJob | None:
+        jobs = (job for job in reversed(self._jobs.values()) if name in (None, job.name or "")) if key else ()
         return next((job for job in jobs if (job.queue, job.deduplication_id) == (queue, key)), None)
 
     def _enqueue(self, queue: str, bodies: list[JsonObject]) -> list[JsonObject]:
@@ -173,7 +173,7 @@ class FakeState:
         for body in bodies:
             job = RecordedJob(f"job-{len(self._jobs) + 1}", queue, **body)
             job.depends_on = [results[int(id[1:])]["id"] if id[0] == "#" else id for id in job.depends_on]
-            known = self._find(queue, job.deduplication_id)
+            known = self._find(queue, job.deduplication_id, job.name or "")
             if known is None or (job.debounce and known.state != "waiting"):
                 known = self._jobs[queue, job.id] = job
                 self.jobs.append(job)

@@ -60,6 +60,7 @@ class JobOptions(TypedDict, total=False):
     deduplication_id: Key | None
     timeout: Duration | None
     retry: Retry | None
+    at_most_once: bool
     debounce: bool
     group: Key | None
     depends_on: Sequence[str | EnqueuedJob] | None

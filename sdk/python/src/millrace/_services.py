@@ -383,6 +383,7 @@ class AsyncJobs(FenceableService):
         deduplication_id: Key | None = None,
         timeout: Duration | None = None,
         retry: Retry | None = None,
+        at_most_once: bool = False,
         debounce: bool = False,
         group: Key | None = None,
         depends_on: Sequence[str | EnqueuedJob] | None = None,
@@ -392,9 +393,10 @@ class AsyncJobs(FenceableService):
 
         `delay` can also be a `datetime`. A negative delay or a time in the past means now.
         A higher `priority` (0 to 9) runs first.
-        If an unfinished or recent job has the same `deduplication_id`, that job is returned instead.
+        If an unfinished or recent job has the same `name` and `deduplication_id`, that job is returned.
         With `debounce`, the new job replaces that job if it waits, and runs after it if it is running.
         A worker selects its handler by `name`. The fields of `retry` replace those of the queue's policy.
+        With `at_most_once`, the handler never starts twice: it sets 1 attempt and 0 stalls in `retry`.
         An attempt fails after `timeout` seconds. `group` is a key for the queue's limits, such as a customer.
         The job starts only after the jobs or job IDs in `depends_on`, in the same queue, have completed.
         With `idempotency_key`, you can repeat the call for 24 hours. Each queue has its own keys.
@@ -413,6 +415,7 @@ class AsyncJobs(FenceableService):
                 retry,
                 debounce,
                 run_at,
+                at_most_once,
             )
         )
         policy = keyed(idempotency_key, "job", text("queue", queue, NAME))
@@ -440,17 +443,22 @@ class AsyncJobs(FenceableService):
         """Returns a job with its result. Raises `NotFoundError` if it is unknown or past its retention."""
         return decode(Job, await self._call("GET", path("/v1/queues/{}/jobs/{}", queue, id)))
 
-    async def find(self, queue: str, deduplication_id: Key) -> Job | None:
-        """Returns the latest job with a deduplication ID, or None if the queue has no such job."""
-        target = path("/v1/queues/{}/jobs", queue, deduplication_id=_lookup_key(deduplication_id))
+    async def find(self, queue: str, deduplication_id: Key, *, name: str | None = None) -> Job | None:
+        """Returns the latest job with a deduplication ID and, if you pass one, a `name`, or else None."""
+        target = path("/v1/queues/{}/jobs", queue, deduplication_id=_lookup_key(deduplication_id), name=name)
         for job in (await self._call("GET", target))["jobs"]:
             with suppress(NotFoundError):
                 return await self.get(queue, job["id"])
         return None
 
-    async def cancel_by_deduplication_id(self, queue: str, deduplication_id: Key) -> bool:
-        """Atomically cancels the unfinished jobs with a deduplication ID. Returns whether there were any."""
-        body = {"action": "cancel", "deduplication_id": _lookup_key(deduplication_id)}
+    async def cancel_by_deduplication_id(
+        self, queue: str, deduplication_id: Key, *, name: str | None = None
+    ) -> bool:
+        """Atomically cancels the unfinished jobs with a deduplication ID. Returns whether there were any.
+
+        Without a `name`, it cancels the jobs of all names that have this ID.
+        """
+        body = present(action="cancel", deduplication_id=_lookup_key(deduplication_id), name=name)
         return bool((await self._call("POST", path("/v1/queues/{}/job-actions", queue), body))["changed"])
 
     def list(

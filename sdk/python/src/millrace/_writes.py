@@ -114,6 +114,8 @@ def job_body(job: NewJob, index: int = 0) -> JsonObject:
     retry = body.get("retry", {})
     require(isinstance(retry, dict), "retry", retry, 'a dict such as {"attempts": 5}')
     check_names(retry, Retry)
+    if job.at_most_once:
+        retry = body["retry"] = retry | {"attempts": 1, "stalls": 0}
     for name, value in (*body.items(), *retry.items()):
         if name in _RANGES:
             integer(name, value, *_RANGES[name])

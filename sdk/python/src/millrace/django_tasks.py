@@ -48,6 +48,7 @@ _declared: dict[str, Any] = {}
 
 class _TaskOptions(TypedDict, total=False):
     retry: Retry
+    at_most_once: bool
     timeout: Duration
     group: Key
 

@@ -170,6 +170,7 @@ class NewJob:
     retry: Retry | None = None
     debounce: bool = False
     run_at: datetime | None = None
+    at_most_once: bool = False
 
 
 @dataclass(frozen=True)

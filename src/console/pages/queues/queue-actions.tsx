@@ -67,7 +67,7 @@ const ROWS: FieldRows = [
       label: 'Lost leases to allow',
       codec: NUMBER,
       placeholder: '1',
-      hint: 'These use no attempt.',
+      hint: 'These use no attempt. With 0 and one attempt, a job starts at most once.',
     },
     {
       path: 'concurrency',

@@ -65,7 +65,15 @@ export class QueueFacade {
     for (let count = 0; jobs.some(({ payload }) => payload.isUnreadable); count++) {
       const reports = jobs
         .filter(({ payload }) => payload.isUnreadable)
-        .map(({ id, token }): JobReport => ({ id, token, action: 'release', delayMs: UNREADABLE_DELAY_MS }))
+        .map(
+          ({ id, token }): JobReport => ({
+            id,
+            token,
+            action: 'release',
+            delayMs: UNREADABLE_DELAY_MS,
+            isSafeToRepeat: true,
+          }),
+        )
       jobs = jobs.filter(({ payload }) => !payload.isUnreadable)
       const take = jobs.length === 0 && count < RETAKES_MAX ? { ...poll.take, waitMs: 0 } : undefined
       const next = await this.submit({ ...poll, reports, take }, 'polled', request)

@@ -27,6 +27,7 @@ final class Attempt {
   final AtomicReference<Progress> progress = new AtomicReference<>(Progress.NONE);
   private volatile TraceSpan span = TraceSpan.NONE;
   private volatile Failure timeout;
+  private volatile boolean hasHandlerStarted;
 
   // The worker's monitor guards these three fields.
   Report outcome;
@@ -63,8 +64,9 @@ final class Attempt {
         if (thrown instanceof SnoozeException snooze) {
           return end(Report.release(job, snooze.delay()), null);
         }
-        logFailure(thrown);
-        return fail(Failure.of(thrown));
+        Failure failure = Failure.of(thrown);
+        logFailure(job.lastAttempt() || !failure.isRetryable(), thrown);
+        return fail(failure);
       }
     }
     return endEarly();
@@ -72,8 +74,15 @@ final class Attempt {
 
   /** Returns the outcome after the lease was cancelled, whether or not the handler has returned. */
   Report endEarly() {
-    return switch (lease.cancelReason()) {
-      case STOPPED -> end(Report.release(job, Duration.ZERO), null);
+    String reason = lease.cancelReason();
+    if (!hasHandlerStarted && reason.equals(STOPPED)) {
+      return end(Report.release(job, Duration.ZERO), null);
+    }
+    if (job.atMostOnce() && !reason.equals(CANCELLED) && !reason.equals(TIMED_OUT)) {
+      logFailure(true, new LeaseLostException("the at-most-once job was interrupted: " + reason));
+    }
+    return switch (reason) {
+      case STOPPED -> end(Report.interrupt(job), null);
       case TIMED_OUT -> fail(timeout);
       case CANCELLED -> fail(Failure.of("JobCancelled", CANCELLED));
       default -> end(Report.abandon(job, progress.get()), "LeaseLost");
@@ -102,7 +111,13 @@ final class Attempt {
     Runnable leaveSpan = span.makeCurrent();
     lease.attach();
     try {
-      return lease.cancelReason() == null ? handler.handle(this, hook) : null;
+      // Set before the check, so that another thread cannot release the job as it starts.
+      hasHandlerStarted = true;
+      if (lease.cancelReason() == null) {
+        return handler.handle(this, hook);
+      }
+      hasHandlerStarted = false;
+      return null;
     } finally {
       lease.detach();
       leaveSpan.run();
@@ -127,17 +142,23 @@ final class Attempt {
   /** Captures the stack before the interrupt, so that it shows where the handler was stuck. */
   private void timeOut(Thread thread) {
     String message = "the attempt exceeded its timeout of " + job.timeout().toMillis() + " ms";
-    timeout = Failure.of("JobTimeout", message, thread.getStackTrace());
+    StackTraceElement[] frames = thread.getStackTrace();
+    timeout = Failure.of("JobTimeout", message, frames);
     lease.cancel(TIMED_OUT);
-    Millrace.LOG.log(Level.WARNING, "job {0} timed out: {1}", job.id(), timeout.stack());
+    var stuck = new LeaseLostException(message);
+    stuck.setStackTrace(frames);
+    logFailure(job.lastAttempt(), stuck);
   }
 
-  private void logFailure(Throwable thrown) {
-    String message = "attempt " + job.attempt() + " of job " + job.id() + " failed";
+  /** Logs only a job's final failure as an error, because error trackers report that level. */
+  private void logFailure(boolean isFinal, Throwable thrown) {
+    Level level = isFinal ? Level.ERROR : Level.WARNING;
+    String outcome = isFinal ? " failed permanently" : " failed";
+    String message = "attempt " + job.attempt() + " of job " + job.id() + outcome;
     try {
-      Millrace.LOG.log(Level.WARNING, message, thrown);
+      Millrace.LOG.log(level, message, thrown);
     } catch (Throwable unprintable) {
-      Millrace.LOG.log(Level.WARNING, message);
+      Millrace.LOG.log(level, message);
     }
   }
 

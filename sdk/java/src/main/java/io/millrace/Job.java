@@ -54,4 +54,17 @@ public record Job(
   public Job {
     dependsOn = Objects.requireNonNullElse(dependsOn, List.of());
   }
+
+  /**
+   * Returns the handler's return value, or JSON null if the job has not completed.
+   *
+   * @throws ResultDroppedException if the job completed, but its result could not be stored
+   */
+  @Override
+  public Json result() {
+    if (state == JobState.COMPLETED && "ResultDropped".equals(errorType)) {
+      throw new ResultDroppedException("cannot read the result of job " + id + ": " + error);
+    }
+    return result;
+  }
 }

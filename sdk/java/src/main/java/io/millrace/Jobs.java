@@ -112,9 +112,14 @@ public final class Jobs {
     return call.list("jobs", ListedJob.class);
   }
 
-  /** Returns the latest job with a deduplication ID. */
+  /** Returns the latest job with a deduplication ID, whatever its name. */
   public Optional<Job> find(String queue, Object deduplicationId) {
-    var latest = list(queue, JobFilter.all().deduplicationId(deduplicationId)).findFirst();
+    return find(queue, deduplicationId, null);
+  }
+
+  /** Returns the latest job with a deduplication ID and a name, which is empty for no name. */
+  public Optional<Job> find(String queue, Object deduplicationId, String name) {
+    var latest = list(queue, lookup(deduplicationId, name)).findFirst();
     try {
       return latest.map(job -> get(queue, job.id()));
     } catch (NotFoundException deleted) {
@@ -123,10 +128,16 @@ public final class Jobs {
   }
 
   /**
-   * Atomically cancels the unfinished jobs with a deduplication ID. Returns whether there were any.
+   * Atomically cancels the unfinished jobs with a deduplication ID, whatever their names. Returns
+   * whether there were any.
    */
   public boolean cancelByDeduplicationId(String queue, Object deduplicationId) {
-    var body = JobFilter.all().deduplicationId(deduplicationId).with("action", "cancel").values;
+    return cancelByDeduplicationId(queue, deduplicationId, null);
+  }
+
+  /** Cancels only the jobs with this name, which is empty for no name. */
+  public boolean cancelByDeduplicationId(String queue, Object deduplicationId, String name) {
+    var body = lookup(deduplicationId, name).with("action", "cancel").values;
     Call call = call("POST", "/v1/queues/%s/job-actions", queue).body(body);
     return call.read(BulkResult.class).changed() > 0;
   }
@@ -222,6 +233,11 @@ public final class Jobs {
           List<String> ids = Objects.requireNonNullElse(attempt.job.dependsOn(), List.of());
           return handlerOf.apply(name).handle(attempt, hook, () -> resultsOf(queue, ids));
         });
+  }
+
+  private static JobFilter lookup(Object deduplicationId, String name) {
+    return (name == null ? JobFilter.all() : JobFilter.all().name(name))
+        .deduplicationId(deduplicationId);
   }
 
   private List<Json> resultsOf(String queue, List<String> ids) {

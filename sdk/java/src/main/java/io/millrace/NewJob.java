@@ -22,9 +22,9 @@ public final class NewJob extends Fields<NewJob> {
     return with("name", name);
   }
 
-  /** Sets how long the job waits before a worker can take it. Default: zero. */
+  /** Sets how long the job waits before a worker can take it. A negative delay counts as zero. */
   public NewJob delay(Duration delay) {
-    return with("delay_ms", delay);
+    return with("delay_ms", delay != null && delay.isNegative() ? Duration.ZERO : delay);
   }
 
   /** Sets when a worker can take the job, instead of a delay. A past time means now. */
@@ -38,15 +38,16 @@ public final class NewJob extends Fields<NewJob> {
   }
 
   /**
-   * Sets an ID that prevents duplicates. If a job with this ID is unfinished, or was enqueued
-   * within the queue's deduplication window, enqueueing returns that job.
+   * Sets an ID that prevents duplicates. If a job with this ID and name is unfinished, or was
+   * enqueued within the queue's deduplication window, enqueueing returns that job.
    */
   public NewJob deduplicationId(Object id) {
     return with("deduplication_id", Arguments.key(id));
   }
 
   /**
-   * Replaces a job with the same deduplication ID that is not running, or runs after one that is.
+   * Replaces a job with the same name and deduplication ID that is not running, or runs after one
+   * that is.
    */
   public NewJob debounce() {
     return with("debounce", true);
@@ -55,6 +56,13 @@ public final class NewJob extends Fields<NewJob> {
   /** Sets the maximum number of attempts, including the first. Default: the queue's setting. */
   public NewJob attempts(int count) {
     return withNested("retry", "attempts", count);
+  }
+
+  /**
+   * Never starts the handler of this job twice, even after a crash: sets one attempt and no stalls.
+   */
+  public NewJob atMostOnce() {
+    return attempts(1).withNested("retry", "stalls", 0);
   }
 
   /**

@@ -19,6 +19,13 @@ public final class QueueSettings extends Fields<QueueSettings> {
     return withNested("retry", "attempts", count);
   }
 
+  /**
+   * Never starts the handler of a job twice, even after a crash: sets one attempt and no stalls.
+   */
+  public QueueSettings atMostOnce() {
+    return attempts(1).stalls(0);
+  }
+
   /** Sets the delay before the first retry. It doubles with each retry. Default: 10 s. */
   public QueueSettings retryDelay(Duration delay) {
     return withNested("retry", "delay_ms", delay);

@@ -46,6 +46,11 @@ public sealed class RunningJob<P> permits TestJob {
     return job.attempt();
   }
 
+  /** Returns whether the job fails permanently if this attempt fails. */
+  public boolean isLastAttempt() {
+    return job.lastAttempt();
+  }
+
   /** Returns the fencing token, which is larger than that of every earlier attempt. */
   public long token() {
     return job.token();
@@ -68,6 +73,8 @@ public sealed class RunningJob<P> permits TestJob {
 
   /**
    * Requests the results of the dependencies from the broker, in the order of {@link #dependsOn}.
+   *
+   * @throws ResultDroppedException if one of the results could not be stored
    */
   public List<Json> dependencyResults() {
     return dependencyResults.get();

@@ -98,6 +98,13 @@ public final class ScheduleDefinition extends Fields<ScheduleDefinition> {
   }
 
   /**
+   * Never starts the handler of a run twice, even after a crash: sets one attempt and no stalls.
+   */
+  public ScheduleDefinition atMostOnce() {
+    return attempts(1).withRetry("stalls", 0);
+  }
+
+  /**
    * Sets the delay before the first retry. It doubles with each retry. Default: the queue's
    * setting.
    */

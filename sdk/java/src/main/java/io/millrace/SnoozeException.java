@@ -9,16 +9,16 @@ public final class SnoozeException extends RuntimeException {
   private final Duration delay;
 
   /**
-   * Creates an exception that delays the job.
+   * Creates an exception that delays the job. A negative delay counts as zero.
    *
-   * @throws InvalidRequestException if the delay is negative or longer than 366 days
+   * @throws InvalidRequestException if the delay is longer than 366 days
    */
   public SnoozeException(Duration delay) {
     super("the job was snoozed for " + delay);
     Arguments.require(
-        !delay.isNegative() && delay.compareTo(Duration.ofDays(366)) <= 0,
-        "the snooze delay must be from 0 to 366 days, but is " + delay);
-    this.delay = delay;
+        delay.compareTo(Duration.ofDays(366)) <= 0,
+        "the snooze delay must be at most 366 days, but is " + delay);
+    this.delay = delay.isNegative() ? Duration.ZERO : delay;
   }
 
   /** Returns how long the job waits before a worker can take it again. */

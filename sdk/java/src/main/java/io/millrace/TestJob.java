@@ -16,28 +16,38 @@ public final class TestJob<P> extends RunningJob<P> {
   private final List<Double> progressValues = new CopyOnWriteArrayList<>();
   private final List<String> logLines = new CopyOnWriteArrayList<>();
 
-  private TestJob(String name, P payload, int attempt, String group, List<Json> results) {
-    super(attemptOf(name, attempt, group, results.size()), payload, () -> results);
+  private TestJob(
+      String name, P payload, int attempt, boolean isLast, String group, List<Json> results) {
+    super(attemptOf(name, attempt, isLast, group, results.size()), payload, () -> results);
   }
 
   /** Creates the first attempt at a job without a name, a group or dependencies. */
   public static <P> TestJob<P> of(P payload) {
-    return new TestJob<>(null, payload, 1, null, List.of());
+    return new TestJob<>(null, payload, 1, false, null, List.of());
   }
 
   /** Returns a copy with a job name. */
   public TestJob<P> withName(String name) {
-    return new TestJob<>(name, payload(), attempt(), group().orElse(null), dependencyResults());
+    return new TestJob<>(
+        name, payload(), attempt(), isLastAttempt(), group().orElse(null), dependencyResults());
   }
 
   /** Returns a copy with another attempt number. */
   public TestJob<P> withAttempt(int number) {
-    return new TestJob<>(name(), payload(), number, group().orElse(null), dependencyResults());
+    return new TestJob<>(
+        name(), payload(), number, isLastAttempt(), group().orElse(null), dependencyResults());
+  }
+
+  /** Returns a copy that is the job's last attempt. */
+  public TestJob<P> asLastAttempt() {
+    return new TestJob<>(
+        name(), payload(), attempt(), true, group().orElse(null), dependencyResults());
   }
 
   /** Returns a copy that belongs to a group. */
   public TestJob<P> withGroup(Object group) {
-    return new TestJob<>(name(), payload(), attempt(), Arguments.key(group), dependencyResults());
+    return new TestJob<>(
+        name(), payload(), attempt(), isLastAttempt(), Arguments.key(group), dependencyResults());
   }
 
   /**
@@ -46,7 +56,8 @@ public final class TestJob<P> extends RunningJob<P> {
   public TestJob<P> withDependencyResults(Object... results) {
     List<Json> encoded =
         Arrays.stream(results).map(result -> Codec.DEFAULT.writeValue("result", result)).toList();
-    return new TestJob<>(name(), payload(), attempt(), group().orElse(null), encoded);
+    return new TestJob<>(
+        name(), payload(), attempt(), isLastAttempt(), group().orElse(null), encoded);
   }
 
   @Override
@@ -69,11 +80,26 @@ public final class TestJob<P> extends RunningJob<P> {
     return List.copyOf(logLines);
   }
 
-  private static Attempt attemptOf(String name, int number, String group, int dependencyCount) {
+  private static Attempt attemptOf(
+      String name, int number, boolean isLast, String group, int dependencyCount) {
     var ids = IntStream.range(0, dependencyCount).mapToObj(index -> "dependency-" + index).toList();
     return new Attempt(
         new LeasedJob(
-            "test-job", name, 1, number, null, group, ids, null, null, null, null, null, null),
+            "test-job",
+            name,
+            1,
+            number,
+            isLast,
+            false,
+            null,
+            group,
+            ids,
+            null,
+            null,
+            null,
+            null,
+            null,
+            null),
         new Lease(Duration.ofDays(365), System.nanoTime()));
   }
 }

@@ -29,6 +29,8 @@ record WorkerApi(
       String name,
       long token,
       int attempt,
+      boolean lastAttempt,
+      boolean atMostOnce,
       Json payload,
       String group,
       List<String> dependsOn,
@@ -50,8 +52,15 @@ record WorkerApi(
       return of(job, "renew", progress, Map.of());
     }
 
+    /** Returns a job whose handler has not started, or has asked to run again. */
     static Report release(LeasedJob job, Duration delay) {
-      return of(job, "release", Progress.NONE, Map.of("delay_ms", delay.toMillis()));
+      var details = Map.of("delay_ms", delay.toMillis(), "safe_to_repeat", true);
+      return of(job, "release", Progress.NONE, details);
+    }
+
+    /** Returns a job whose handler was interrupted. The broker fails it if it is at-most-once. */
+    static Report interrupt(LeasedJob job) {
+      return of(job, "release", Progress.NONE, Map.of());
     }
 
     static Report abandon(LeasedJob job, Progress progress) {

@@ -13,6 +13,9 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.logging.Level;
+import java.util.logging.Logger;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
@@ -143,7 +146,9 @@ class WorkerTest {
     JsonNode requestId = broker.next().json().get("request_id");
     worker.stop();
     assertEquals(requestId, broker.next().respond(200, JOB).json().get("request_id"));
-    assertEquals("release", nextReport(NO_JOB).path("action").asText());
+    JsonNode report = nextReport(NO_JOB);
+    assertEquals("release", report.path("action").asText());
+    assertTrue(report.path("safe_to_repeat").asBoolean());
     worker.await();
   }
 
@@ -185,8 +190,27 @@ class WorkerTest {
 
   @Test
   void rejectsASnoozeThatTheBrokerWouldReject() {
-    for (int days : List.of(-1, 367)) {
-      assertThrows(InvalidRequestException.class, () -> new SnoozeException(Duration.ofDays(days)));
+    assertThrows(InvalidRequestException.class, () -> new SnoozeException(Duration.ofDays(367)));
+    assertEquals(Duration.ZERO, new SnoozeException(Duration.ofDays(-1)).delay());
+  }
+
+  @Test
+  void logsOnlyAFinalFailureAsAnError() throws Exception {
+    var failure = new IllegalStateException("boom");
+    var levels = new CopyOnWriteArrayList<Level>();
+    Logger logger = Logger.getLogger(Millrace.LOG.getName());
+    logger.setFilter(entry -> entry.getThrown() != failure || !levels.add(entry.getLevel()));
+    try {
+      startWithJob(
+          Integer.class,
+          job -> {
+            throw failure;
+          });
+      nextReport(JOB.replace("'token'", "'last_attempt':true,'token'"));
+      nextReport(NO_JOB);
+      assertEquals(List.of(Level.WARNING, Level.SEVERE), levels);
+    } finally {
+      logger.setFilter(null);
     }
   }
 
