@@ -22,6 +22,8 @@ def test_a_job_shows_the_true_outcome_of_its_task(shop):
     shop.send("echo", expires=datetime.now(timezone.utc) - timedelta(hours=1))
     shop.client.jobs.enqueue(shop.prefix + "celery", {"args": [7]}, name="echo")
     shop.client.jobs.enqueue(shop.prefix + "celery", "not a task", name="echo")
+    without_id = {"body": "[[], {}, {}]", "content-type": "application/json", "headers": {"task": "echo"}}
+    shop.client.jobs.enqueue(shop.prefix + "celery", {**without_id, "properties": {}}, name="echo")
     retried = shop.send("flaky", 0.01)
     shop.worker()
 
@@ -36,6 +38,7 @@ def test_a_job_shows_the_true_outcome_of_its_task(shop):
         ("echo", "cancelled", "TaskRevokedError"),
         ("echo", "completed", None),
         ("echo", "failed", "ValueError"),
+        ("echo", "failed", "KeyError"),
         ("flaky", "cancelled", "Retry"),
         ("flaky", "cancelled", "Retry"),
         ("flaky", "completed", None),

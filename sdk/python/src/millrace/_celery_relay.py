@@ -50,6 +50,8 @@ from .errors import MillraceError, QueueNotFoundError
 # After the worker has exited or closed its connection: the time for the last reports.
 FLUSH_SECONDS = 5
 _BATCH_JOBS_MAX = 1000
+# The least time between two takes that empty a queue, or two reports. A stream of tasks then travels in batches.
+_LINGER_SECONDS = 0.005
 
 
 @dataclass(eq=False)
@@ -145,13 +147,12 @@ class _Relay(AsyncRunner):
         is_empty = False
         while True:
             await self._until(lambda: self._free_slots(queue))
+            began_at = time.monotonic()
             if is_empty:
-                poll = asyncio.create_task(self._send(queue, "take", lambda: {"owner": self._owner, **wait}))
-                poll.add_done_callback(self._notify)
-                await self._until(lambda: poll.done() or not self._free_slots(queue))  # noqa: B023
-                is_empty = poll.cancel() or not poll.result()[0]["available"]
-            else:
-                is_empty = await self._take(queue)
+                response, _ = await self._send(queue, "take", lambda: {"owner": self._owner, **wait})
+                is_empty = not response["available"]
+            elif is_empty := await self._take(queue):
+                await asyncio.sleep(began_at + _LINGER_SECONDS - time.monotonic())
 
     async def _take(self, queue: str) -> bool:
         """Returns whether the queue had fewer jobs than there are free slots."""
@@ -211,6 +212,7 @@ class _Relay(AsyncRunner):
             for (lease, report), result in zip(batch, response["results"], strict=True):
                 self._apply_status(queue, lease, report, result["status"], sent_at)
             self._notify()
+            await asyncio.sleep(sent_at + _LINGER_SECONDS - time.monotonic())
 
     def _apply_status(
         self, queue: str, lease: _Lease, report: JsonObject | None, status: str, sent_at: float

@@ -1,6 +1,7 @@
 """The requests of the transport that need no lease: publishing, revoking, counting and reading topics."""
 
 import hashlib
+import logging
 import re
 from collections.abc import Iterator
 from contextlib import suppress
@@ -15,6 +16,8 @@ from .._request import Policy, path
 from .._services import AsyncQueues
 from .._transport import Transport
 from ..errors import ConflictError, MillraceError, NotFoundError, PermissionDeniedError, QueueNotFoundError
+
+logger = logging.getLogger("millrace.celery")
 
 TOPICS = {"fanout": "celery.control", "direct": "celery.replies", "topic": "celery.events"}
 """The topic that carries the transient messages of each type of exchange."""
@@ -75,13 +78,20 @@ class Broker:
     def cancel_scheduled(self, task_ids: list[str]) -> Iterator[JsonObject]:
         """Cancels the jobs of tasks with an ETA that no worker holds, and yields their payloads."""
         for queue in self._queues_with_backlog():
-            for task_id in task_ids:
-                target = path("/v1/queues/{}/jobs", queue, deduplication_id=deduplication_id(task_id))
-                for job in self.call("GET", target)["jobs"]:
-                    if job["state"] in _NOT_STARTED:
-                        with suppress(ConflictError):
-                            self.call("POST", path("/v1/queues/{}/jobs/{}/cancel", queue, job["id"]))
-                            yield kombu_json.loads(kombu_json.dumps(job["payload"]))
+            try:
+                for task_id in task_ids:
+                    yield from self._cancel(queue, task_id)
+            except PermissionDeniedError as error:
+                # The queue may belong to another application.
+                logger.warning("revoke skipped the jobs in queue %s: %s", queue, error)
+
+    def _cancel(self, queue: str, task_id: str) -> Iterator[JsonObject]:
+        target = path("/v1/queues/{}/jobs", queue, deduplication_id=deduplication_id(task_id))
+        for job in self.call("GET", target)["jobs"]:
+            if job["state"] in _NOT_STARTED:
+                with suppress(ConflictError):
+                    self.call("POST", path("/v1/queues/{}/jobs/{}/cancel", queue, job["id"]))
+                    yield kombu_json.loads(kombu_json.dumps(job["payload"]))
 
     def _queues_with_backlog(self) -> Iterator[str]:
         cursor = None

@@ -154,10 +154,11 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         lookups = {name: partial(self.typeof(name).lookup, self.get_table(name), name) for name in exchanges}
 
         def selects(message: Any) -> bool:
-            with suppress(LookupError, TypeError):
+            with suppress(Exception):  # Any Kafka client can write to the topic.
                 route = message["properties"]["delivery_info"]
                 exchange, key = route["exchange"], route["routing_key"]
-                return bool(queue in lookups[exchange](key, None) if exchange else key == queue)
+                is_routed = queue in lookups[exchange](key, None) if exchange else key == queue
+                return is_routed and bool(virtual.Message(message, channel=self))
             return False
 
         return selects

@@ -31,13 +31,12 @@ def failure(error: BaseException, stack: str | None = None) -> JsonObject:
     }
 
 
+def _failed(error_type: str, error: str) -> JsonObject:
+    return {"action": "fail", "error": error, "error_type": error_type, "retryable": False}
+
+
 def _revoked(reason: str) -> JsonObject:
-    return {
-        "action": "fail",
-        "cancel": True,
-        "error": f"Celery discarded the task: {reason}",
-        "error_type": "TaskRevokedError",
-    }
+    return {**_failed("TaskRevokedError", f"Celery discarded the task: {reason}"), "cancel": True}
 
 
 def _completed(task_state: str, **details: object) -> JsonObject:
@@ -71,12 +70,11 @@ class Delivery:
             self._send(None)
 
     def reject(self, requeue: bool) -> None:
-        reason = "the worker rejected the message: it is invalid, or the task is not registered"
-        rejection = {"action": "fail", "error": reason, "error_type": "MessageRejected", "retryable": False}
-        # `abandon` keeps a record of the attempt, and limits how often a task can kill its process.
-        self.end(
-            ({"action": "abandon"} if self.is_started else RELEASE) if requeue else self._outcome or rejection
-        )
+        if requeue:
+            self.end(RELEASE)
+        else:
+            reason = "the task is not registered, or the worker rejected its message"
+            self.end(self._outcome or _failed("MessageRejected", reason))
 
     def record(self, outcome: JsonObject) -> None:
         """Keeps the first outcome. A time limit, for example, is followed by the loss of the child."""
@@ -167,8 +165,8 @@ def _tracking(base: Any) -> type:
             super()._announce_revoked(reason, *args)
 
         def _announce_cancelled(self, *args: object, **kwargs: object) -> None:
-            # A cold shutdown has stopped the task. The broker fails the job if it was acknowledged.
-            self.message.delivery.end({"action": "release"})
+            stopped = _failed("WorkerStopped", "a cold shutdown stopped the task")
+            self.message.delivery.end(stopped if self.acknowledged else RELEASE)
             super()._announce_cancelled(*args, **kwargs)
 
         def _record_exception(self, info: Any) -> None:

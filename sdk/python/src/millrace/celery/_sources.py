@@ -1,7 +1,6 @@
 """The two sources of messages. Each writes lines of JSON to a socket, which Celery's event loop can watch."""
 
 import json
-import logging
 import os
 import socket
 import subprocess
@@ -23,11 +22,10 @@ from .._celery_relay import FLUSH_SECONDS
 from .._codec import JsonObject
 from .._lease import LONG_POLL_SECONDS_MAX
 from .._request import backoff, is_transient
-from ._broker import Broker
+from ._broker import Broker, logger
 from ._delivery import RELEASE, Delivery, failure
 from ._messages import message_of
 
-logger = logging.getLogger("millrace.celery")
 _RECEIVE_BYTES = 256 * 1024
 # The solo pool runs a task while it is delivered. Signals and remote control get a turn after this time.
 _TURN_SECONDS = 0.02
@@ -193,7 +191,14 @@ class Jobs(Source):
             logger.error("job %s in queue %s is not a Celery task: %r", job["id"], queue, error)
             return self._send(tag=tag, report=failure(error))
         message.delivery = self.deliveries[tag] = Delivery(name, message, partial(self._report, tag))
-        consume(message)
+        try:
+            consume(message)
+        except (AttributeError, LookupError, TypeError, ValueError) as error:
+            # Celery trusts the headers. A malformed message must not stop one worker after another.
+            if message.delivery.is_tracked:
+                raise
+            logger.exception("failed to deliver job %s in queue %s", job["id"], queue)
+            message.delivery.end(failure(error))
 
     def _report(self, tag: int, report: JsonObject | None) -> None:
         if report is None:
