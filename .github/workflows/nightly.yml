@@ -12,7 +12,7 @@ jobs:
   tests:
     name: Load harnesses, console workflows, generated clients and deployment files
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v5
         with:
