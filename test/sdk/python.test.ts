@@ -8,6 +8,7 @@ import { packageRoot } from '../support/runtime/package-root.ts'
 import { testDirectory } from '../support/runtime/test-directory.ts'
 import { startHttpBroker } from './brokers.ts'
 import { describeExamples } from './describe-examples.ts'
+import { describePythonWorker } from './describe-python-worker.ts'
 import { describeScenarios } from './describe-scenarios.ts'
 import { eventually } from './scenarios/scenario.ts'
 
@@ -184,7 +185,11 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
     const directory = testDirectory()
     writeFileSync(join(directory, 'hung.py'), HUNG_TASKS)
     const options = { directory, environment: { MILLRACE_URL: broker.url } }
-    const worker = new Child(PYTHON, ['-m', 'millrace', 'hung', '--stop-timeout', '0'], options)
+    const worker = new Child(
+      PYTHON,
+      ['-m', 'millrace', 'hung', '-P', 'threads', '--stop-timeout', '0'],
+      options,
+    )
     onTestFinished(() => void worker.process.kill('SIGKILL'))
     await worker.waitFor('stdout', /coroutine/)
     await worker.waitFor('stdout', /thread.*thread/s)
@@ -215,6 +220,7 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
     await worker.waitFor('stderr', /Hello, Ann/)
   })
 
+  describePythonWorker(PYTHON)
   describeExamples({
     language: 'python',
     application: [PYTHON, 'examples/python/app.py'],

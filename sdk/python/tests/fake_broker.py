@@ -40,6 +40,8 @@ class FakeBroker(httpx.AsyncBaseTransport):
         """Further fields of leased jobs, by ID."""
         self.leased: dict[str, str] = {}
         self.leased_max = 0
+        self.poll_count = 0
+        """The long polls that are open."""
         self.outcomes: dict[str, Any] = {}
         self.is_locked = False
 
@@ -53,7 +55,14 @@ class FakeBroker(httpx.AsyncBaseTransport):
         self.received[operation].append(Received(request, body, time.monotonic()))
         response = self.once[operation].pop(0) if self.once[operation] else self.always.get(operation)
         response = response or self._apply(operation, body)
-        await asyncio.sleep(body["wait_ms"] / 1000 if response == {"jobs": []} else self.latency)
+        if response == {"jobs": [], "available": False}:
+            self.poll_count += 1
+            try:
+                await asyncio.sleep(body["wait_ms"] / 1000)
+            finally:
+                self.poll_count -= 1
+        else:
+            await asyncio.sleep(self.latency)
         if response is HANG:
             await asyncio.Future()
         if isinstance(response, Exception):
@@ -66,7 +75,8 @@ class FakeBroker(httpx.AsyncBaseTransport):
                 self.is_locked = operation != "releaseLock"
                 return {"token": 7}
             case "takeJobs":
-                return {"jobs": self._take(body)}
+                jobs = self._take(body)
+                return {"jobs": jobs, "available": bool(jobs or self.waiting)}
             case "reportJobs":
                 for report in body["reports"]:
                     if report["action"] != "renew":

@@ -9,7 +9,7 @@ from typing_extensions import assert_type
 
 from millrace import LeasedJob, Millrace
 from millrace._bridge import frame_working_on
-from millrace._failure import current_stack
+from millrace._failure import current_frames
 
 pytestmark = pytest.mark.skipif(os.name != "posix", reason="needs fork and signals")
 
@@ -40,12 +40,12 @@ def test_a_second_signal_releases_the_job_of_a_stuck_handler(broker: FakeBroker)
 def test_a_timeout_can_read_the_stack_of_a_thread(broker: FakeBroker) -> None:
     def handler(job: LeasedJob) -> str:
         worker.stop()
-        return current_stack(frame_working_on(job), None)
+        return str(current_frames(frame_working_on(job), None))
 
     broker.waiting = ["a"]
     worker = Millrace("http://a").jobs.worker("mail", handler)
     worker.run()
-    assert "return current_stack(" in broker.outcomes["a"]["result"]
+    assert "'handler')" in broker.outcomes["a"]["result"]
 
 
 def test_ctrl_c_releases_a_lock(broker: FakeBroker) -> None:

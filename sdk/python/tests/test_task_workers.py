@@ -7,7 +7,7 @@ from typing import Any
 
 import httpx
 import pytest
-from fake_broker import HANG, FakeBroker
+from fake_broker import HANG, FakeBroker, problem
 
 from millrace import AsyncMillrace, InvalidRequestError, LeasedJob, Millrace, NonRetryableError, current_job
 from millrace._task_workers import task_workers
@@ -87,15 +87,41 @@ async def test_an_unavailable_queue_does_not_block_the_others(queues: TwoQueues)
     assert len(queues.b.outcomes) == 5
 
 
-async def test_a_job_that_arrives_at_a_full_process_is_released(queues: TwoQueues) -> None:
+async def test_a_job_is_leased_only_for_a_free_slot(queues: TwoQueues) -> None:
     async with queues.workers(1):
         await asyncio.sleep(20)
-        assert len(queues.a.received["takeJobs"]) == 4
+        assert [each.body["max_jobs"] for each in queues.a.received["takeJobs"]] == [1, 0, 0, 0]
         queues.add("a", 1)
         queues.add("b", 1)
         await asyncio.sleep(10)
     outcomes = queues.a.outcomes | queues.b.outcomes
-    assert sorted(outcome["action"] for outcome in outcomes.values()) == ["complete", "release"]
+    assert [outcome["action"] for outcome in outcomes.values()] == ["complete", "complete"]
+
+
+async def test_a_full_worker_holds_no_poll(queues: TwoQueues) -> None:
+    queues.add("b", 1)
+    async with queues.workers(1):
+        await asyncio.sleep(0.5)
+        assert (queues.running, queues.a.poll_count, queues.b.poll_count) == (1, 0, 0)
+        await asyncio.sleep(1)
+        assert (queues.running, queues.a.poll_count, queues.b.poll_count) == (0, 1, 1)
+
+
+async def test_a_deleted_queue_is_awaited_while_the_others_run(
+    queues: TwoQueues, caplog: pytest.LogCaptureFixture
+) -> None:
+    queues.add("a", 1)
+    async with queues.workers(1):
+        await asyncio.sleep(0.5)
+        queues.a.always |= dict.fromkeys(["takeJobs", "reportJobs"], problem(404, "queue-not-found"))
+        queues.add("b", 3)
+        await asyncio.sleep(10)
+        assert (len(queues.b.outcomes), caplog.text.count("queue a does not exist")) == (3, 1)
+        assert len(queues.a.received["takeJobs"]) < 20
+        queues.a.always.clear()
+        queues.a.add("again", "work")
+        await asyncio.sleep(3)
+    assert queues.a.outcomes["again"]["action"] == "complete"
 
 
 async def idle(days: int = 0) -> None: ...

@@ -4,6 +4,7 @@ import time
 from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import Future
 from contextlib import suppress
+from contextvars import ContextVar
 
 import pytest
 from fake_broker import HANG, FakeBroker, problem
@@ -103,7 +104,7 @@ async def test_a_cancellation_at_any_await_leaves_no_lease(client: AsyncMillrace
     assert {outcome["action"] for outcome in broker.outcomes.values()} == {"complete"}
 
 
-async def test_hung_handlers_free_a_limited_number_of_slots(
+async def test_a_worker_fails_when_hung_handlers_have_all_slots(
     client: AsyncMillrace, broker: FakeBroker
 ) -> None:
     async def hang(_: LeasedJob) -> None:
@@ -115,15 +116,54 @@ async def test_hung_handlers_free_a_limited_number_of_slots(
     errors: list[MillraceError] = []
     broker.waiting = [str(number) for number in range(15)]
     broker.fields = {id: {"timeout_ms": 100} for id in broker.waiting}
-    async with client.jobs.worker("mail", hang, on_error=errors.append):
-        await asyncio.sleep(60)
-        assert [outcome["error_type"] for outcome in broker.outcomes.values()] == ["JobTimeout"] * 11
-        assert "in hang" in broker.outcomes["0"]["error_stack"]
-        assert (len(broker.waiting), len(errors)) == (4, 12)
-        assert "must be restarted" in errors[-1].detail
-        may_return.set()
+    with pytest.raises(MillraceError, match="cannot take jobs, because 11 handlers are hung"):
+        await client.jobs.worker("mail", hang, on_error=errors.append).run()
+    assert [outcome["error_type"] for outcome in broker.outcomes.values()] == ["JobTimeout"] * 11
+    assert "in hang" in broker.outcomes["0"]["error_stack"]
+    assert (len(broker.waiting), len(errors)) == (4, 11)
+    may_return.set()
+
+
+async def test_only_a_job_that_has_not_run_is_safe_to_repeat(
+    client: AsyncMillrace, broker: FakeBroker
+) -> None:
+    async def snooze(_: LeasedJob) -> None:
+        raise SnoozeError(5)
+
+    for name in ("snoozed", "unknown", "stopped"):
+        broker.add(name, name)
+    async with client.jobs.worker(
+        "mail", {"snoozed": snooze, "stopped": lambda _: asyncio.sleep(60)}, stop_timeout=0
+    ):
         await asyncio.sleep(1)
-    assert [outcome["action"] for outcome in broker.outcomes.values()][11:] == ["complete"] * 4
+    assert {id: (each["action"], "safe_to_repeat" in each) for id, each in broker.outcomes.items()} == {
+        "snoozed": ("release", True),
+        "unknown": ("release", True),
+        "stopped": ("release", False),
+    }
+
+
+async def test_a_job_that_no_worker_knows_is_logged_once(client: AsyncMillrace, broker: FakeBroker) -> None:
+    errors: list[MillraceError] = []
+    handlers = {"new": "missing", "elsewhere": "present"}
+    broker.always["getQueue"] = {"status": {"unhandled": 1}}
+    broker.always["getQueueActivity"] = {
+        "names": [
+            {"name": name, "handler": each, "counts": {"waiting": 1}} for name, each in handlers.items()
+        ]
+    }
+    async with client.jobs.worker("mail", {"old": lambda _: asyncio.sleep(0)}, on_error=errors.append):
+        await asyncio.sleep(60)
+    assert [error.detail[:16] for error in errors] == ["jobs named 'new'"]
+
+
+async def test_a_handler_inherits_no_context_variables(client: AsyncMillrace, broker: FakeBroker) -> None:
+    cache_client = ContextVar("cache_client", default="own")
+    cache_client.set("shared")
+    broker.waiting = ["a"]
+    async with client.jobs.worker("mail", lambda _: asyncio.sleep(0, cache_client.get())):
+        await asyncio.sleep(1)
+    assert broker.outcomes["a"]["result"] == "own"
 
 
 async def test_a_lost_lease_is_abandoned_after_the_outage(client: AsyncMillrace, broker: FakeBroker) -> None:

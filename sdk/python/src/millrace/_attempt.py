@@ -12,11 +12,10 @@ from typing import Any
 
 from ._bridge import frame_working_on
 from ._codec import JsonObject, decode, json_copy, milliseconds, present
-from ._failure import current_stack, failure_of
-from ._job import LeasedJob, running_job
+from ._failure import Frames, current_frames, failure_of, log_failure, timeout_error
+from ._job import LeasedJob, result_of, running_job
 from ._lease import Lease
 from ._request import path
-from ._runner import logger
 from ._tracing import process_span
 from ._transport import Transport
 from .errors import NonRetryableError, SnoozeError
@@ -68,13 +67,20 @@ class Attempt:
         on_change: Callable[[], None],
         on_hung: Callable[["Attempt"], None],
     ) -> None:
-        self.lease = Lease(lease_duration, sent_at, self._cancel_handler)
+        self.lease = Lease(lease_duration, sent_at, lambda: self.outcome or self.stop_work())
+        self.body = body
         self.cancelled = self.lease.cancelled
         self.job = decode(LeasedJob, {"depends_on": [], **body, "_runtime": self})
         self.task: asyncio.Task[None] | None = None
         self.outcome: JsonObject | None = None
+        self.interruption: JsonObject | None = None
+        self.stop_work: Callable[[], None] = self._cancel_handler
+        """Stops the handler, and must lead to a call of `end`."""
+        self.frames: Frames = []
+        """Where the handler was when it timed out."""
+        self.is_started = False
         self.keeps_slot = False
-        """True if the handler is hung, and the worker has too many such handlers to replace it."""
+        """True if the end of this attempt frees no slot: its handler is hung, or its child process ends."""
         self.is_orphaned = False
         """True if the handler is hung and its worker has stopped."""
         self._transport = transport
@@ -83,7 +89,7 @@ class Attempt:
         self._on_hung = on_hung
         self._loop = asyncio.get_running_loop()
         self._awaitable: Awaitable[object] | None = None
-        self._interruption: JsonObject | None = None
+        self._timeout: JsonObject | None = None
         self._timers: list[asyncio.TimerHandle] = []
         self._end_span: Callable[[str | None, str | None], None] | None = None
         self._progress_lock = threading.Lock()
@@ -97,28 +103,35 @@ class Attempt:
         self.task.add_done_callback(lambda _: self.end())
         return self.task
 
+    def start_timeout(self) -> None:
+        if self.job.timeout_ms:
+            self._timers.append(self._loop.call_later(self.job.timeout_ms / 1000, self._time_out))
+
     async def _run(self, handler: AsyncHandler) -> None:
         job = self.job
         running_job.set(job)
-        if job.timeout_ms:
-            self._timers.append(self._loop.call_later(job.timeout_ms / 1000, self._time_out))
+        self.is_started = True
         try:
             self._end_span = process_span(self._queue, job.id, job.traceparent, job.tracestate)
             self._awaitable = handler(job)
             outcome = completion(await self._drive(self._awaitable))
         except SnoozeError as snooze:
-            outcome = {"action": "release", "delay_ms": milliseconds(snooze.delay)}
-        except KeyboardInterrupt:
-            raise
+            outcome = {"action": "release", "delay_ms": milliseconds(snooze.delay), "safe_to_repeat": True}
         except BaseException as error:
+            if isinstance(error, KeyboardInterrupt) and threading.current_thread() is threading.main_thread():
+                raise
             if self.lease.reason:
                 return
-            label = f"{job.id} ({job.name})" if job.name else job.id
-            logger.warning("attempt %d of job %s failed", job.attempt, label, exc_info=error)
-            outcome = failure_of(error)
+            outcome = self.failure(error)
         # Cancelled work may have returned early, so its own outcome does not count.
         if not self.lease.reason:
             self.end(outcome)
+
+    def failure(self, error: BaseException) -> JsonObject:
+        """Logs the exception that fails this attempt, and returns its report."""
+        report = failure_of(error)
+        log_failure(self.job, error, is_final=self.job.last_attempt or not report["retryable"])
+        return report
 
     @types.coroutine
     def _drive(self, awaitable: Awaitable[object]) -> Generator[Any, None, object]:
@@ -150,19 +163,20 @@ class Attempt:
     def interrupt(self, reason: str, outcome: JsonObject) -> None:
         """Cancels the handler. The outcome is reported when it ends or is hung. The first call wins."""
         if not self.lease.reason:
-            self._interruption = outcome
+            self.interruption = outcome
         self.lease.cancel(reason)
 
     def _time_out(self) -> None:
         reason = f"the attempt exceeded its timeout of {self.job.timeout_ms} ms"
-        logger.warning("attempt %d of job %s failed: %s", self.job.attempt, self.job.id, reason)
-        stack = current_stack(frame_working_on(self.job), self._awaitable)
-        self.interrupt(
-            reason, {"action": "fail", "error": reason, "error_type": "JobTimeout", "error_stack": stack}
-        )
+        self.frames = self.current_frames()
+        self._timeout = {"action": "fail", "error": reason, "error_type": "JobTimeout"}
+        self.interrupt(reason, self._timeout)
+
+    def current_frames(self) -> Frames:
+        return current_frames(frame_working_on(self.job), self._awaitable)
 
     def _cancel_handler(self) -> None:
-        if self.task and not self.outcome:
+        if self.task:
             self.task.cancel()
             self._timers.append(self._loop.call_later(CANCEL_SECONDS, self._give_up))
 
@@ -176,7 +190,11 @@ class Attempt:
         if self.outcome:
             return
         action = "abandon" if self.lease.is_lost else "release"
-        self.outcome = outcome or self._interruption or {"action": action}
+        self.outcome = outcome or self.interruption or {"action": action}
+        if self.outcome is self._timeout:
+            self.outcome = self.failure(timeout_error(self.outcome["error"], self.frames)) | self.outcome
+        elif self.outcome["action"] == "release" and not self.is_started:
+            self.outcome = self.outcome | {"safe_to_repeat": True}
         for timer in self._timers:
             timer.cancel()
         if self._end_span:
@@ -206,6 +224,17 @@ class Attempt:
             with self._progress_lock:
                 self._stored, self._stored_at = self._sending, time.monotonic()
 
+    def take_progress(self) -> JsonObject | None:
+        """In a child process: returns the progress if it has changed since the last call."""
+        with self._progress_lock:
+            old, self._stored = self._stored, self._progress
+            return None if old is self._stored else self._stored
+
+    def replace_progress(self, progress: JsonObject) -> None:
+        """In the parent: applies the result of `take_progress`."""
+        self._progress = progress
+        self._on_change()
+
     def stop_reason(self) -> str | None:
         return self.lease.reason
 
@@ -229,9 +258,9 @@ class Attempt:
 
     async def dependency_results(self) -> list[Any]:
         targets = [path("/v1/queues/{}/jobs/{}", self._queue, id) for id in self.job.depends_on]
-        results = []
+        results: list[Any] = []
         for start in range(0, len(targets), DEPENDENCY_REQUESTS_MAX):
             batch = targets[start : start + DEPENDENCY_REQUESTS_MAX]
             jobs = await asyncio.gather(*(self._transport.call("GET", target) for target in batch))
-            results += [job["result"] for job in jobs]
+            results += map(result_of, jobs)
         return results

@@ -28,7 +28,7 @@ class _DaemonPool(ThreadPoolExecutor):
 
     def __init__(self) -> None:
         super().__init__()
-        self._calls: queue.SimpleQueue[tuple[Future[Any], Callable[[], object]]] = queue.SimpleQueue()
+        self._calls: queue.SimpleQueue[Any] = queue.SimpleQueue()
         self._idle = threading.Semaphore(0)
 
     def submit(self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
@@ -40,8 +40,7 @@ class _DaemonPool(ThreadPoolExecutor):
         return future
 
     def _serve(self) -> None:
-        while True:
-            future, call = self._calls.get()
+        for future, call in iter(self._calls.get, None):
             try:
                 future.set_result(call())
             except StopIteration:  # An asyncio future cannot hold this error.
@@ -49,6 +48,21 @@ class _DaemonPool(ThreadPoolExecutor):
             except BaseException as error:
                 future.set_exception(error)
             self._idle.release()
+
+
+class LentThread(_DaemonPool):
+    """An executor that starts no thread. Its work runs in the thread that calls `serve`."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._idle = threading.Semaphore(sys.maxsize)
+
+    def serve(self) -> None:
+        self._serve()
+
+    def give_back(self) -> None:
+        """Makes `serve` return."""
+        self._calls.put(None)
 
 
 def process_key() -> object:
@@ -174,7 +188,9 @@ def block_on_loop(coroutine: Coroutine[Any, Any, T]) -> T:
 
 
 def in_thread(
-    work: Callable[[Handle], object], scope: Callable[[], AbstractContextManager[None]] = nullcontext
+    work: Callable[[Handle], object],
+    scope: Callable[[], AbstractContextManager[None]] = nullcontext,
+    executor: ThreadPoolExecutor | None = None,
 ) -> Callable[[Handle], Awaitable[object]]:
     """Adapts blocking work to asyncio. A thread cannot be interrupted, so a cancellation waits for it."""
     if inspect.iscoroutinefunction(work):
@@ -189,7 +205,8 @@ def in_thread(
             del _handles_by_thread[threading.get_ident()]
 
     async def run(handle: Handle) -> object:
-        future = asyncio.wrap_future(_pools[process_key()].submit(copy_context().run, call, handle))
+        threads = executor or _pools[process_key()]
+        future = asyncio.wrap_future(threads.submit(copy_context().run, call, handle))
         try:
             await asyncio.wait([future])
         except asyncio.CancelledError:

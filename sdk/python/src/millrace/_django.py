@@ -1,14 +1,16 @@
 """Django's setup, connections and transactions. Importing this module does not import Django."""
 
+import logging
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from typing import Any
 
 from ._attempt import AsyncHandler
 from ._job import LeasedJob
 from ._runner import logger
+from ._scopes import scope
 from ._transport import Transport
 
 
@@ -20,6 +22,19 @@ def set_up_django() -> None:
     django.setup()
     autodiscover_modules("tasks")
     _clean_up(keeps_usable=False)
+    _report_to_admins()
+
+
+def _report_to_admins() -> None:
+    """Gives our logger the `mail_admins` handler, which Django attaches only to its own."""
+    from django.utils.log import AdminEmailHandler
+
+    def mailers(*names: str) -> list[logging.Handler]:
+        handlers = (handler for name in names for handler in logging.getLogger(name).handlers)
+        return [handler for handler in handlers if isinstance(handler, AdminEmailHandler)]
+
+    if not mailers("", logger.name):
+        logger.handlers += mailers("django")
 
 
 def backend_tasks() -> list[Any]:
@@ -95,7 +110,7 @@ def _clean_up(keeps_usable: bool) -> None:
             logger.exception("failed to close the connection to database %s", connection.alias)
 
 
-@contextmanager
+@scope
 def connection_scope() -> Iterator[None]:
     """Closes broken and expired connections before and after a block, as Django does for a WSGI request."""
     if has_database():

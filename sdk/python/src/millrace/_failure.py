@@ -1,12 +1,21 @@
-"""The text of a failure report, within the broker's limits."""
+"""A failed attempt: its report, within the broker's limits, and its log entry."""
 
+import ast
+import inspect
+import os
+import sys
 import traceback
 from collections.abc import Awaitable
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
-from types import FrameType
+from contextvars import copy_context
+from functools import cache
+from types import FrameType, TracebackType
 from typing import Any
 
 from ._codec import JsonObject, present
+from ._job import LeasedJob
+from ._runner import logger
 from .errors import NonRetryableError
 
 _ERROR_LENGTH_MAX = 4000
@@ -15,6 +24,13 @@ _CAUSE_LENGTH_MAX = 4000
 _STACK_LENGTH_MAX = 8000
 _SUMMARY_LENGTH_MAX = 500
 _CAUSES_MAX = 20
+
+Frames = list[tuple[str, int, str]]
+"""The file, line and function of each frame in a stack, outermost first."""
+
+
+class JobTimeout(Exception):
+    """Stands for a timeout in the log."""
 
 
 def failure_of(error: BaseException) -> JsonObject:
@@ -58,11 +74,46 @@ def _chain(error: BaseException) -> list[BaseException]:
     return chain
 
 
-def current_stack(thread_frame: FrameType | None, awaitable: Awaitable[object] | None) -> str:
+def current_frames(thread_frame: FrameType | None, awaitable: Awaitable[object] | None) -> Frames:
     """Returns where a handler is now: in its thread if it has one, or else in its chain of coroutines."""
     frames = list(traceback.walk_stack(thread_frame))[::-1] if thread_frame else []
     coroutine: Any = None if thread_frame else awaitable
     while frame := getattr(coroutine, "cr_frame", None):
         frames.append((frame, frame.f_lineno))
         coroutine = coroutine.cr_await
-    return "".join(traceback.StackSummary.extract(iter(frames)).format())[-_STACK_LENGTH_MAX:]
+    return [(frame.f_code.co_filename, line or 0, frame.f_code.co_name) for frame, line in frames]
+
+
+def timeout_error(reason: str, frames: Frames) -> JobTimeout:
+    """Returns an exception whose traceback shows the frames, which may be those of another process."""
+    trace = None
+    for file, line, name in reversed(frames):
+        place: Any = {"lineno": line, "end_lineno": line, "col_offset": -1, "end_col_offset": -1}
+        call = ast.Expression(ast.Call(ast.Name("frame", ast.Load(), **place), [], [], **place))
+        code = compile(call, file, "eval").replace(co_name=name)
+        frame = eval(code, {"frame": sys._getframe, "__name__": inspect.getmodulename(file)}, {})
+        trace = TracebackType(trace, frame, frame.f_lasti, line)
+    return JobTimeout(reason).with_traceback(trace)
+
+
+def log_failure(job: LeasedJob, error: BaseException, is_final: bool) -> None:
+    """Logs a failed attempt as a warning, and a failed job as an error, which error trackers report."""
+    label = f"{job.id} ({job.name})" if job.name else job.id
+
+    def log() -> None:
+        logger.error("job %s failed permanently in attempt %d", label, job.attempt, exc_info=error)
+        # Since version 3, Sentry ignores logged errors by default. If it has this one, it drops the second.
+        if sentry := sys.modules.get("sentry_sdk"):
+            sentry.capture_exception(error, tags={"millrace.job_id": job.id, "millrace.job_name": job.name})
+
+    if is_final:
+        # `Future.result` as a callback prints the exception of a broken log handler.
+        _log_thread(os.getpid()).submit(copy_context().run, log).add_done_callback(Future.result)
+    else:
+        logger.warning("attempt %d of job %s failed", job.attempt, label, exc_info=error)
+
+
+@cache
+def _log_thread(process: int) -> ThreadPoolExecutor:
+    """A handler for errors may send an email, which must not delay renewals. An exit waits for it."""
+    return ThreadPoolExecutor(1, "millrace-log")

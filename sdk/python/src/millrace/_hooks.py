@@ -2,11 +2,12 @@
 
 import inspect
 from collections.abc import AsyncIterator, Callable, Iterator
-from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
+from contextlib import AsyncExitStack, ExitStack
 from typing import Any
 
 from ._job import LeasedJob
 from ._runner import logger
+from ._scopes import async_scope, scope
 
 Hook = Callable[[LeasedJob], Iterator[None] | AsyncIterator[None]]
 
@@ -20,50 +21,50 @@ class Hooks:
 
     def add(self, hook: Callable[[LeasedJob], Any]) -> None:
         if inspect.isasyncgenfunction(hook):
-            self._async.append(asynccontextmanager(hook))
+            self._async.append(async_scope(hook))
         elif inspect.isgeneratorfunction(hook):
-            self._blocking.append(contextmanager(hook))
+            self._blocking.append(scope(hook))
         else:
             raise TypeError("a hook must be a generator function: add `yield` where the task should run")
 
-    @contextmanager
+    @scope
     def around(self, job: LeasedJob) -> Iterator[None]:
         """Runs a block in the synchronous hooks."""
 
-        def leave(scope: Any) -> Callable[..., None]:
+        def leave(entered: Any) -> Callable[..., None]:
             def on_exit(*details: Any) -> None:
                 with _keeping_success(job, details[1]):
-                    scope.__exit__(*details)
+                    entered.__exit__(*details)
 
             return on_exit
 
         with ExitStack() as stack:
             for hook in self._blocking:
-                scope = hook(job)
-                scope.__enter__()
-                stack.push(leave(scope))
+                entered = hook(job)
+                entered.__enter__()
+                stack.push(leave(entered))
             yield
 
-    @asynccontextmanager
+    @async_scope
     async def around_async(self, job: LeasedJob) -> AsyncIterator[None]:
         """Runs a block in the async hooks."""
 
-        def leave(scope: Any) -> Callable[..., Any]:
+        def leave(entered: Any) -> Callable[..., Any]:
             async def on_exit(*details: Any) -> None:
                 with _keeping_success(job, details[1]):
-                    await scope.__aexit__(*details)
+                    await entered.__aexit__(*details)
 
             return on_exit
 
         async with AsyncExitStack() as stack:
             for hook in self._async:
-                scope = hook(job)
-                await scope.__aenter__()
-                stack.push_async_exit(leave(scope))
+                entered = hook(job)
+                await entered.__aenter__()
+                stack.push_async_exit(leave(entered))
             yield
 
 
-@contextmanager
+@scope
 def _keeping_success(job: LeasedJob, task_error: BaseException | None) -> Iterator[None]:
     try:
         yield

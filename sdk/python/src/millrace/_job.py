@@ -2,6 +2,7 @@
 
 import math
 import threading
+from collections.abc import Mapping
 from contextlib import suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
@@ -9,7 +10,7 @@ from datetime import datetime
 from typing import Any, Protocol, SupportsFloat
 
 from ._bridge import block_on_loop
-from .errors import LeaseLostError, MillraceError
+from .errors import JobFailedError, LeaseLostError, MillraceError
 
 
 class JobRuntime(Protocol):
@@ -34,6 +35,10 @@ class LeasedJob:
     """The enqueued JSON value, or the `payload` of the schedule's target."""
     attempt: int
     """The number of this attempt, starting at 1."""
+    last_attempt: bool
+    """True if the job fails permanently when this attempt fails."""
+    at_most_once: bool
+    """True if the job fails instead of running again when its worker stops or dies."""
     token: int
     """The fencing token, which is larger than that of every earlier attempt."""
     group: str | None
@@ -69,12 +74,22 @@ class LeasedJob:
         self._runtime.add_log(str(line))
 
     def dependency_results(self) -> list[Any]:
-        """Fetches the results of the jobs in `depends_on`, in that order, as plain JSON values."""
+        """Fetches the results of the jobs in `depends_on`, in that order, as plain JSON values.
+
+        Raises `JobFailedError` if one of the results was dropped.
+        """
         return block_on_loop(self.dependency_results_async())
 
     async def dependency_results_async(self) -> list[Any]:
         """Like `dependency_results`, for an async handler."""
         return await self._runtime.dependency_results()
+
+
+def result_of(job: Mapping[str, Any]) -> Any:
+    """Returns the result of a completed job. Such a job has an error only if its result was dropped."""
+    if job.get("error"):
+        raise JobFailedError(f"job {job['id']} in queue {job['queue']} has no result: {job['error']}")
+    return job["result"]
 
 
 running_job: ContextVar[LeasedJob] = ContextVar("millrace_running_job")

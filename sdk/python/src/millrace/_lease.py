@@ -36,22 +36,22 @@ class Lease:
 
     def __init__(self, duration: float, sent_at: float, on_cancel: Callable[[], object]) -> None:
         self.cancelled = threading.Event()
-        self._duration = duration
+        self.duration = duration
         self._on_cancel = on_cancel
         self._reason: str | None = None
         self._start(sent_at)
 
     def _start(self, sent_at: float) -> None:
-        self.renew_at = sent_at + self._duration * RENEW_FRACTION
-        self._lost_at = sent_at + self._duration * LOST_FRACTION
+        self.renew_at = sent_at + self.duration * RENEW_FRACTION
+        self.lost_at = sent_at + self.duration * LOST_FRACTION
         self._timer = asyncio.get_running_loop().call_later(
-            self._lost_at - time.monotonic(), self.lose, _EXPIRED
+            self.lost_at - time.monotonic(), self.lose, _EXPIRED
         )
 
     @property
     def is_lost(self) -> bool:
         # The timer is late if the process was paused or the event loop was blocked.
-        return time.monotonic() >= self._lost_at
+        return time.monotonic() >= self.lost_at
 
     @property
     def reason(self) -> str | None:
@@ -79,7 +79,7 @@ class Lease:
         """Ends the lease without cancelling the work."""
         self._timer.cancel()
         self._reason = self.reason or "the lease has ended"
-        self._lost_at = -math.inf
+        self.lost_at = -math.inf
         self.renew_at = math.inf
 
 

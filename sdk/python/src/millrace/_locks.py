@@ -6,7 +6,7 @@ import sys
 import time
 import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, suppress
+from contextlib import AsyncExitStack, ExitStack, suppress
 from dataclasses import replace
 from typing import TypedDict
 
@@ -26,6 +26,7 @@ from ._lease import (
 from ._options import check_names
 from ._request import Policy, backoff, is_transient, path
 from ._runner import AsyncRunner, logger
+from ._scopes import async_scope
 from ._services import Service
 from ._transport import Transport
 from .errors import ConflictError, LockLostError, LockTimeoutError, MillraceError, UnavailableError
@@ -201,7 +202,7 @@ def _cancellation_count(task: asyncio.Task[object]) -> int:
 class AsyncLocks(Service):
     """Distributed locks with leases and fencing tokens. Locks are not reentrant."""
 
-    @asynccontextmanager
+    @async_scope
     async def acquire(
         self, name: str, *, timeout: Duration | None = None, **options: Unpack[LockOptions]
     ) -> AsyncIterator[HeldLock]:
@@ -239,7 +240,7 @@ class AsyncLocks(Service):
         if not was_held:
             raise lost_before_release(name)
 
-    @asynccontextmanager
+    @async_scope
     async def try_acquire(self, name: str, **options: Unpack[LockOptions]) -> AsyncIterator[HeldLock | None]:
         """Like `acquire`, but does not wait: if another client holds the lock, the block receives None."""
         async with AsyncExitStack() as stack:

@@ -10,6 +10,7 @@ import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from contextvars import Context
 from typing import Any
 
 from typing_extensions import Self
@@ -70,7 +71,9 @@ class AsyncRunner(ABC):
     def _start(self) -> asyncio.Task[None]:
         if self._task:
             raise MillraceError("a worker or election can run only once: create a new one")
-        self._task = asyncio.create_task(self._run())
+        # Like a new thread, the work inherits no context variables. They can hold objects that are not
+        # thread-safe, such as Django's cache clients.
+        self._task = Context().run(asyncio.create_task, self._run())
         runners = self._transport.session.runners
         runners[self._task] = self.stop
         self._task.add_done_callback(runners.pop)

@@ -3,7 +3,7 @@
 import os
 import warnings
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Mapping
-from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
+from contextlib import AbstractContextManager, ExitStack, suppress
 from functools import wraps
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
@@ -16,6 +16,7 @@ from ._lease import HeldLock
 from ._locks import Acquisition, AsyncLocks, LockOptions, lost_before_release
 from ._options import WorkerOptions
 from ._runner import AsyncRunner, stop_on_signals
+from ._scopes import scope
 from ._services import (
     AsyncCounters,
     AsyncJobs,
@@ -99,7 +100,7 @@ class _LockScope(Generic[T]):
 def _lock_scope(method: Callable[P, Iterator[T]]) -> Callable[P, _LockScope[T]]:
     @wraps(method)
     def call(*args: P.args, **kwargs: P.kwargs) -> _LockScope[T]:
-        return _LockScope(contextmanager(method)(*args, **kwargs))
+        return _LockScope(scope(method)(*args, **kwargs))
 
     return call
 

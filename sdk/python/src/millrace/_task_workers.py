@@ -20,7 +20,9 @@ from .errors import InvalidRequestError, NotFoundError
 AnyTask = Task[..., Any]
 
 
-def task_workers(tasks: Sequence[AnyTask], options: WorkerOptions) -> list[AsyncWorker]:
+def task_workers(
+    tasks: Sequence[AnyTask], options: WorkerOptions, pool: Pool | None = None
+) -> list[AsyncWorker]:
     """Creates workers that together run at most `concurrency` jobs. Rejects ambiguous names."""
     queues: dict[object, dict[str, AnyTask]] = defaultdict(dict)
     schedules: dict[object, object] = {}
@@ -33,7 +35,7 @@ def task_workers(tasks: Sequence[AnyTask], options: WorkerOptions) -> list[Async
         for name, settings in task._schedules:
             if schedules.setdefault((cluster, name), settings) != settings:
                 raise InvalidRequestError(f"two schedules have the name {name}: rename one")
-    pool = Pool()
+    pool = pool or Pool()
     return [_worker(list(by_name.values()), options, pool) for by_name in queues.values()]
 
 
@@ -44,14 +46,14 @@ def _is_same(task: AnyTask, other: AnyTask) -> bool:
 
 
 def _worker(tasks: list[AnyTask], options: WorkerOptions, pool: Pool) -> AsyncWorker:
-    handlers = {task.name: _handler(task) for task in tasks}
+    handlers = {task.name: _handler(task, pool) for task in tasks}
     first = tasks[0]
     return AsyncWorker(
         first._client._transport, first.queue, handlers, options, partial(_declare, tasks), pool
     )
 
 
-def _handler(task: AnyTask) -> AsyncHandler:
+def _handler(task: AnyTask, pool: Pool) -> AsyncHandler:
     try:
         _ = task._hints
     except NameError as error:
@@ -66,7 +68,7 @@ def _handler(task: AnyTask) -> AsyncHandler:
     async def run(job: LeasedJob) -> object:
         async with hooks.around_async(job):
             if not task._is_async:
-                return await in_thread(run_blocking, connection_scope)(job)
+                return await in_thread(run_blocking, connection_scope, pool.executor)(job)
             with hooks.around(job):
                 return await task._run(job)
 

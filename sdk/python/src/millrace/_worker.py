@@ -4,26 +4,30 @@ import asyncio
 import math
 import time
 import uuid
-from collections.abc import Awaitable, Callable, Coroutine, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from functools import partial
 from typing import Any
 
 from ._attempt import AsyncHandler, Attempt
 from ._codec import BODY_BYTES_MAX, JsonObject, encode, milliseconds, seconds
+from ._failure import log_failure
 from ._lease import FRESH_FRACTION, LONG_POLL_SECONDS_MAX, RETRY_FRACTION, default_owner, lease_policy
 from ._options import WorkerOptions, check_names
 from ._request import backoff, is_transient, path
 from ._runner import AsyncRunner, logger
 from ._transport import Transport
-from .errors import InvalidRequestError, LeaseLostError, MillraceError
+from .errors import InvalidRequestError, LeaseLostError, MillraceError, QueueNotFoundError
 
 BATCH_JOBS_MAX = 1000
 # A worker replaces this many hung handlers, or as many as its concurrency if that is larger.
 HUNG_HANDLERS_MIN = 10
 # After the stop timeout and the end of the handlers: the time for the last reports.
 FLUSH_SECONDS = 6
-# While other queues use all slots of a pool, an empty queue gets a turn this often.
-IDLE_TURN_SECONDS = 0.25
+# A pool ends its polls after it has been full for this long. Ending one closes its connection.
+FULL_POLL_SECONDS = 0.1
+UNKNOWN_JOBS_SECONDS = 10
 # A restarted container has the same host name and process ID, but the broker must see a new worker.
 _OWNER_SUFFIX = uuid.uuid4().hex[:6]
 
@@ -36,14 +40,30 @@ def wrap_handlers(handler: object, wrap: Callable[[Any], AsyncHandler]) -> Handl
     return wrap(handler)
 
 
-@dataclass
 class Pool:
     """Workers in one event loop that share their slots. All must have the same concurrency."""
 
-    workers: list["AsyncWorker"] = field(default_factory=list)
-    turns: list["AsyncWorker"] = field(default_factory=list)
-    """The workers whose queues may have jobs. The first one fills the free slots."""
-    waiters: set[asyncio.Future[None]] = field(default_factory=set)
+    def __init__(self) -> None:
+        self.workers: list[AsyncWorker] = []
+        self.turn = asyncio.Lock()
+        """The workers whose queues may have jobs wait for this lock. Its holder fills the free slots."""
+        self.waiters: set[asyncio.Future[None]] = set()
+        self.executor: ThreadPoolExecutor | None = None
+        """Replaces the threads that run synchronous tasks."""
+
+    def capacity(self, concurrency: int) -> int:
+        """Returns how many handlers can run now, including those that do."""
+        return concurrency
+
+    def start(self, attempt: Attempt, handler: AsyncHandler) -> asyncio.Future[None]:
+        """Runs a handler in a free slot. The future ends when the handler does."""
+        return attempt.start(handler)
+
+    def fail(self, error: MillraceError) -> None:
+        """Stops all workers, which then raise the error."""
+        for worker in self.workers:
+            worker._error = worker._error or error
+            worker.stop()
 
 
 class AsyncWorker(AsyncRunner):
@@ -72,6 +92,9 @@ class AsyncWorker(AsyncRunner):
         self._path = path("/v1/queues/{}", queue)
         self._handler = handler
         self._prepare = prepare
+        self._outlives_queue = prepare is not None
+        """If true, the worker waits for a deleted queue to be created again."""
+        self._has_queue = True
         self._concurrency = concurrency
         self._lease = lease
         self._owner = options.get("owner")
@@ -88,7 +111,7 @@ class AsyncWorker(AsyncRunner):
     @property
     def _slots(self) -> int:
         """The concurrency, less the slots that hung handlers keep."""
-        return self._concurrency - max(0, self._hung_count - self._hung_max)
+        return self._pool.capacity(self._concurrency) - max(0, self._hung_count - self._hung_max)
 
     @property
     def _hung_count(self) -> int:
@@ -107,6 +130,7 @@ class AsyncWorker(AsyncRunner):
         taker = self._start_loop(self._take_jobs())
         reporter = self._start_loop(self._report_jobs())
         cleanup = self._start_loop(self._stop_taking(taker))
+        monitor = self._start_loop(self._log_unknown_jobs())
         try:
             await self._until(lambda: cleanup.done() and not self._attempts, self._stop_deadline)
             for attempt in self._attempts:
@@ -121,7 +145,7 @@ class AsyncWorker(AsyncRunner):
                 attempt.lease.lose("the worker stopped")
             for attempt in self._hung | self._running:
                 attempt.is_orphaned = True
-            for task in (taker, reporter, cleanup):
+            for task in (taker, reporter, cleanup, monitor):
                 task.cancel()
         if self._error:
             raise self._error
@@ -152,61 +176,86 @@ class AsyncWorker(AsyncRunner):
         while True:
             if not self._shares_slots:
                 await self._until(lambda: self._free_slots)
-                await self._take(self._free_slots, wait)
+                self._unresolved_take = self._take_request(uuid.uuid4(), self._free_slots)
+                await self._resolve_take(wait)
             elif not await self._take_in_turn():
-                await self._poll_while_spare(wait)
+                await self._watch(wait)
 
     async def _take_in_turn(self) -> bool:
         """Fills the pool's free slots without a long poll, so that an empty queue holds none of them."""
-        self._pool.turns.append(self)
+        async with self._pool.turn:
+            await self._until(lambda: self._free_slots)
+            self._unresolved_take = self._take_request(uuid.uuid4(), self._free_slots)
+            has_jobs = await self._try_take(wait=0)
+        # The other queues may have a leader that is available, so the retries do not keep the turn.
+        return await self._resolve_take(wait=0, max_jobs=0) if has_jobs is None else has_jobs
+
+    async def _watch(self, wait: float) -> None:
+        """Waits until the queue may have a job, without leasing it. A full pool holds no poll."""
+
+        async def poll() -> None:
+            delays = self._retry_delays()
+            while True:
+                if not (response := await self._try_send("take", request, wait)):
+                    await asyncio.sleep(next(delays))
+                elif response["available"]:
+                    return
+
+        request = self._take_request(uuid.uuid4(), 0) | {"wait_ms": milliseconds(wait)}
+        task = self._start_loop(poll())
         try:
-            await self._until(lambda: self._pool.turns[0] is self and self._free_slots)
-            return await self._take(self._free_slots, wait=0)
+            while not task.done() and (self._free_slots or not self._is_connected):
+                await self._until(lambda: task.done() or not self._free_slots)
+                deadline = time.monotonic() + FULL_POLL_SECONDS
+                await self._until(lambda: task.done() or self._free_slots, partial(float, deadline))
         finally:
-            self._end_turn()
-
-    def _end_turn(self) -> None:
-        if self in self._pool.turns:
-            self._pool.turns.remove(self)
-            self._notify()
-
-    async def _poll_while_spare(self, wait: float) -> None:
-        """Long-polls for one job without reserving a slot. If the pool fills first, the job is released."""
-
-        def has_spare_slot() -> bool:
-            return self._free_slots > 0 and not self._pool.turns
-
-        turn_at = time.monotonic() + IDLE_TURN_SECONDS
-        await self._until(has_spare_slot, lambda: turn_at)
-        while has_spare_slot() and not await self._take(1, wait):
-            pass
-
-    async def _take(self, slots: int, wait: float) -> bool:
-        self._unresolved_take = self._take_request(uuid.uuid4(), slots)
-        return await self._resolve_take(wait)
+            task.cancel()
 
     async def _stop_taking(self, taker: asyncio.Task[None]) -> None:
         """Ends the long poll on a stop. Repeats its request, to release jobs that it may have leased."""
         await self._until(lambda: self.is_stopping)
         taker.cancel()
         if self._unresolved_take and self._is_connected and not self._error:
-            await self._resolve_take(wait=0)
+            await self._resolve_take(wait=0, max_jobs=0)
 
-    async def _resolve_take(self, wait: float) -> bool:
-        """Repeats the take until a broker responds. Returns whether it leased a job."""
+    async def _resolve_take(self, wait: float, **changes: int) -> bool:
+        """Repeats the take until a broker responds. With `max_jobs=0`, it leases no further jobs."""
+        delays = self._retry_delays()
+        while (has_jobs := await self._try_take(wait, **changes)) is None and not self.is_stopping:
+            await asyncio.sleep(next(delays))
+        return bool(has_jobs)
+
+    async def _try_take(self, wait: float, **changes: int) -> bool | None:
+        """Returns whether the take leased a job, or None if it must be repeated."""
         assert self._unresolved_take
-        request = {**self._unresolved_take, "wait_ms": milliseconds(wait)}
-        for delay in backoff(min(self._lease * RETRY_FRACTION, 1)):
-            sent_at = time.monotonic()
-            if response := await self._try_send("take", request, wait):
-                self._unresolved_take = None
-                self._start_jobs(response["jobs"], sent_at)
-                return bool(response["jobs"])
-            if self.is_stopping:
-                break
-            self._end_turn()  # The other queues may have a leader that is available.
-            await asyncio.sleep(delay)
-        return False
+        request, sent_at = self._unresolved_take | changes | {"wait_ms": milliseconds(wait)}, time.monotonic()
+        if not (response := await self._try_send("take", request, wait)):
+            return None
+        self._unresolved_take = None
+        self._start_jobs(response["jobs"], sent_at)
+        return bool(response["jobs"])
+
+    def _retry_delays(self) -> Iterator[float]:
+        return backoff(min(self._lease * RETRY_FRACTION, 1))
+
+    async def _log_unknown_jobs(self) -> None:
+        """Warns about waiting jobs that no worker has a handler for, once until they are gone."""
+        logged: set[str] = set()
+        while isinstance(self._handler, Mapping):
+            await asyncio.sleep(UNKNOWN_JOBS_SECONDS)
+            with suppress(MillraceError):
+                names = []
+                if (await self._transport.call("GET", self._path)).get("status", {}).get("unhandled"):
+                    names = (await self._transport.call("GET", f"{self._path}/activity"))["names"]
+                unknown = {
+                    each["name"]
+                    for each in names
+                    if each["handler"] == "missing" and each["counts"]["waiting"]
+                }
+                for name in sorted(unknown - logged - self._handler.keys()):
+                    problem = f"jobs named {name!r} are waiting in queue {self.queue}, but no worker knows it"
+                    self._report_error(MillraceError(f"{problem}: deploy its handler, or cancel the jobs"))
+                logged = unknown
 
     async def _report_jobs(self) -> None:
         """Sends outcomes and renewals, one request at a time."""
@@ -218,7 +267,7 @@ class AsyncWorker(AsyncRunner):
                 ),
             )
             request_id, may_take = uuid.uuid4(), not (self.is_stopping or self._shares_slots)
-            for delay in backoff(min(self._lease * RETRY_FRACTION, 1)):
+            for delay in self._retry_delays():
                 if await self._try_report(request_id, may_take):
                     break
                 await asyncio.sleep(delay)
@@ -266,6 +315,10 @@ class AsyncWorker(AsyncRunner):
             if status == "lease-lost" or action == "abandon":
                 detail = f"the lease on job {attempt.job.id} was lost, so its outcome was discarded"
                 self._report_error(LeaseLostError(detail))
+            is_stopped = action in ("abandon", "release") and "safe_to_repeat" not in (attempt.outcome or {})
+            if attempt.job.at_most_once and action != "fail" and (is_stopped or status == "lease-lost"):
+                detail = f"the job runs at most once, and {attempt.lease.reason or 'its lease was lost'}"
+                log_failure(attempt.job, LeaseLostError(detail), is_final=True)
             attempt.lease.close()
             self._attempts.discard(attempt)
         elif status == "lease-lost":
@@ -297,7 +350,8 @@ class AsyncWorker(AsyncRunner):
             attempt.end()
         else:
             self._running.add(attempt)
-            attempt.start(handler).add_done_callback(on_return)
+            attempt.start_timeout()
+            self._pool.start(attempt, handler).add_done_callback(on_return)
 
     def _on_hung(self, attempt: Attempt) -> None:
         self._running.remove(attempt)
@@ -310,11 +364,7 @@ class AsyncWorker(AsyncRunner):
         )
         if self._slots <= 0:
             problem = f"the worker for queue {self.queue} cannot take jobs"
-            self._report_error(
-                MillraceError(
-                    f"{problem}, because {self._hung_count} handlers are hung: it must be restarted"
-                )
-            )
+            self._pool.fail(MillraceError(f"{problem}, because {self._hung_count} handlers are hung"))
 
     def _report_error(self, error: MillraceError) -> None:
         try:
@@ -348,8 +398,19 @@ class AsyncWorker(AsyncRunner):
                 "POST", f"{self._path}/{route}", request, lease_policy(self._lease, "jobs", wait)
             )
         except MillraceError as error:
+            if self._outlives_queue and isinstance(error, QueueNotFoundError):
+                return await self._without_queue(request, wait)
             self._on_request_error(error)
             return None
-        self._is_connected = True
+        self._is_connected = self._has_queue = True
         # If the process was paused, the leases in the response are too old to start work on.
         return response if time.monotonic() - sent_at < self._lease * FRESH_FRACTION else None
+
+    async def _without_queue(self, request: JsonObject, wait: float) -> JsonObject:
+        """Returns the response of an empty queue that has none of this worker's leases."""
+        if self._has_queue:
+            self._report_error(QueueNotFoundError(f"queue {self.queue} does not exist; waiting for it"))
+        self._is_connected, self._has_queue = True, False
+        await asyncio.sleep(min(wait, 1))
+        results = [{"status": "lease-lost"} for _ in request.get("reports", ())]
+        return {"jobs": [], "available": False, "results": results}

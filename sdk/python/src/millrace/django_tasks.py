@@ -1,6 +1,7 @@
 """A backend for Django's Tasks API: `django.tasks` from Django 6.0, or the package `django-tasks`."""
 
 import builtins
+import logging
 import re
 import traceback
 import uuid
@@ -12,6 +13,7 @@ from importlib import import_module
 from typing import Any, TypedDict
 
 import django
+from asgiref.sync import ThreadSensitiveContext, iscoroutinefunction, sync_to_async
 from django.conf import settings
 from django.db import connections
 from django.utils import timezone
@@ -20,7 +22,7 @@ from django.utils.module_loading import autodiscover_modules
 from ._bridge import block_on
 from ._codec import json_copy
 from ._django import on_commit
-from ._job import current_job
+from ._job import current_job, running_job
 from ._lease import default_owner
 from ._options import JobOptions, check_names
 from ._outbox import Outbox
@@ -44,6 +46,15 @@ _KEY = re.compile(r"[0-9a-f]{32}")
 
 _declared: dict[str, Any] = {}
 """Django's tasks by name. A name from a job is only looked up here, and never imported."""
+
+
+def _is_not_logged_by_worker(record: logging.LogRecord) -> bool:
+    """Django logs each failed attempt as an error. The worker logs it too, and only the last as an error."""
+    job = running_job.get(None)
+    return not (job and record.levelno >= logging.ERROR and job.name in (record.args or ()))
+
+
+logging.getLogger(_api.__name__).addFilter(_is_not_logged_by_worker)
 
 
 class _TaskOptions(TypedDict, total=False):
@@ -127,9 +138,15 @@ class MillraceBackend(_BaseBackend):  # type: ignore[misc]
         def run(args: Sequence[Any] = (), kwargs: dict[str, Any] | None = None) -> object:
             return self._run(task, args, kwargs or {})
 
+        async def run_async(args: Sequence[Any] = (), kwargs: dict[str, Any] | None = None) -> object:
+            # The signals need a thread. The task returns to this event loop, where it can be cancelled.
+            async with ThreadSensitiveContext():
+                return await sync_to_async(run)(args, kwargs)
+
+        function = run_async if iscoroutinefunction(task.func) else run
         options: JobOptions = {"priority": _priority(task.priority)}
         options |= self.options.get("tasks", {}).get(task.module_path, {})
-        return Task(get_client(), run, task.module_path, task.queue_name, options)
+        return Task(get_client(), function, task.module_path, task.queue_name, options)
 
     def _run(self, task: Any, args: Sequence[object], kwargs: Mapping[str, object]) -> object:
         job, now = current_job(), timezone.now()

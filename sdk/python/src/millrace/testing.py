@@ -4,7 +4,7 @@ import asyncio
 import inspect
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from contextvars import Token
 from datetime import datetime
 from functools import partial
@@ -19,7 +19,8 @@ from ._django import backend_tasks, commits_in_tests, has_database
 from ._failure import failure_of
 from ._fake import FakeState, RecordedEvent, RecordedIncrement, RecordedJob, RecordedRecord
 from ._hooks import Hooks
-from ._job import LeasedJob, running_job
+from ._job import LeasedJob, result_of, running_job
+from ._scopes import scope
 from ._tasks import declared_tasks
 from ._transport import Transport
 from .errors import NonRetryableError, SnoozeError
@@ -65,6 +66,7 @@ class FakeJob(LeasedJob):
         id: str = "test-job",
         name: str | None = None,
         attempt: int = 1,
+        last_attempt: bool = False,
         group: Key | None = None,
         timeout_ms: int | None = None,
         schedule_id: str | None = None,
@@ -78,6 +80,8 @@ class FakeJob(LeasedJob):
             deduplication_id=None,
             payload=json_copy(payload, "payload"),
             attempt=attempt,
+            last_attempt=last_attempt,
+            at_most_once=False,
             token=attempt,
             group=as_text(group),
             depends_on=[f"dependency-{index}" for index in range(len(dependency_results))],
@@ -119,10 +123,16 @@ class _Run:
             )
         job.state, job.attempt = "running", job.attempt + 1
         self.job, self.work = job, work
-        fields = {"payload": json_copy(job.payload, "payload"), "token": job.attempt}
+        retry = job.retry or {}
+        fields = {
+            "payload": json_copy(job.payload, "payload"),
+            "token": job.attempt,
+            "last_attempt": job.attempt >= retry.get("attempts", 3),
+            "at_most_once": (retry.get("attempts"), retry.get("stalls")) == (1, 0),
+        }
         self.leased = decode(LeasedJob, {**vars(job), **fields, "_runtime": _Recorder(results)})
 
-    @contextmanager
+    @scope
     def scope(self) -> Iterator[None]:
         token = running_job.set(self.leased)
         try:
@@ -130,8 +140,8 @@ class _Run:
         except SnoozeError:
             self.job.state, self.job.attempt = "waiting", self.job.attempt - 1
         except BaseException as error:
-            is_last = self.job.attempt >= (self.job.retry or {}).get("attempts", 3)
-            self.job.state = "failed" if is_last or isinstance(error, NonRetryableError) else "waiting"
+            is_final = self.leased.last_attempt or isinstance(error, NonRetryableError)
+            self.job.state = "failed" if is_final else "waiting"
             self.job.error = failure_of(error)["error"]
             raise
         finally:
@@ -228,4 +238,4 @@ class FakeBroker(FakeState):
             yield _Run(job, partial(self._dependency_results, job), handler)
 
     def _dependency_results(self, job: RecordedJob) -> list[Any]:
-        return [self._jobs[job.queue, id].result for id in job.depends_on]
+        return [result_of(vars(self._jobs[job.queue, id])) for id in job.depends_on]
