@@ -61,13 +61,16 @@ export function describePythonWorker(python: string): void {
     it('ends a timed-out task and its subprocess before the retry, and logs one error', async (context) => {
       const { worker, run, tracked } = await start(context)
       const job = await run('hang', { is_stubborn: true }, { timeout_ms: 500, ...TWO_ATTEMPTS })
-      const timeout = {
-        outcome: 'timed-out',
-        error_stack: context.expect.stringContaining('time.sleep(600)'),
-      }
-      context.expect(job.attempts).toMatchObject([timeout, timeout])
+      context
+        .expect(job.attempts)
+        .toMatchObject(
+          ['time.sleep(600)', 're.match('].map((line) => ({
+            outcome: 'timed-out',
+            error_stack: context.expect.stringContaining(line),
+          })),
+        )
       context.expect(worker.stdout.match(/^[a-z]+/gm)).toEqual(['started', 'finally', 'started', 'finally'])
-      context.expect(await tracked()).toEqual(["JobTimeout in ['hang']"])
+      context.expect(await tracked()).toEqual(["JobTimeout in ['match']"])
     })
 
     it('stops tasks that are cancelled or lose their lease', async (context) => {
@@ -97,13 +100,15 @@ export function describePythonWorker(python: string): void {
     it('replaces a child after a number of tasks or an amount of memory', async (context) => {
       const limits = ['--max-tasks-per-child', '3', '--max-memory-per-child', '150']
       const { worker, enqueue, ended } = await start(context, ...limits)
+      const traceparent = `00-${'7'.padStart(32, '0')}-${'1'.repeat(16)}-01`
       const ids = []
-      for (const megabytes of [0, 0, 0, 150, 0]) ids.push(await enqueue('identify', { megabytes }))
+      for (const megabytes of [0, 0, 0, 150, 0])
+        ids.push(await enqueue('identify', { megabytes }, { traceparent }))
       const jobs = await Promise.all(ids.map(ended))
       const pids = jobs.map(({ result }) => (result as { pid: number }).pid)
       context.expect(pids.map((pid) => pids.indexOf(pid))).toEqual([0, 0, 0, 3, 4])
       context.expect(jobs[0]).toMatchObject({
-        result: { imported_by: pids[0], parent: worker.process.pid },
+        result: { imported_by: pids[0], parent: worker.process.pid, trace_id: 7 },
         attempts: [{ progress: 50, log: 'hook' }],
       })
     })
@@ -165,7 +170,11 @@ export function describePythonWorker(python: string): void {
       await worker.waitFor('stdout', /waiting/)
       context
         .expect(await tracked())
-        .toEqual(["Declined in ['decline']", "JobFailedError in ['result_of']", 'LeaseLostError in []'])
+        .toEqual([
+          "Declined in ['decline']",
+          "JobFailedError in ['__getattribute__']",
+          'LeaseLostError in []',
+        ])
       context.expect(worker.stdout.match(/Captured/g)).toHaveLength(3)
       context.expect(await ended(once)).toMatchObject({ state: 'failed', error_type: 'WorkerStopped' })
     })

@@ -86,3 +86,13 @@ async def test_serves_an_async_client(fake: FakeBroker, client: AsyncMillrace) -
     assert (fake.jobs[0].result, len(fake.increments)) == ([{"Retry-After": "30"}, {}], 2)
     fake.allow("api", 1)
     assert await client.limits.check("api", 1)
+
+
+def test_a_handler_knows_its_last_attempt(fake: FakeBroker) -> None:
+    def handler(job: LeasedJob) -> None:
+        raise KeyError(job.last_attempt)
+
+    Millrace().jobs.enqueue("mail", None, retry={"attempts": 2})
+    for is_last in (False, True):
+        with pytest.raises(KeyError, match=str(is_last)):
+            fake.run_jobs("mail", handler)

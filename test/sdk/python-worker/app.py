@@ -4,8 +4,10 @@ import asyncio
 import atexit
 import ctypes
 import fcntl
+import json
 import logging
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -13,6 +15,8 @@ import time
 import types
 from dataclasses import dataclass
 from pathlib import Path
+
+from opentelemetry.trace import get_current_span
 
 from millrace import Millrace, current_job
 
@@ -54,7 +58,8 @@ def hook(job):
 def identify(megabytes=0):
     kept.append(b"x" * (megabytes << 20))
     current_job().progress(50)
-    return {"pid": os.getpid(), "imported_by": IMPORTED_BY, "parent": os.getppid()}
+    trace_id = get_current_span().get_span_context().trace_id
+    return {"pid": os.getpid(), "imported_by": IMPORTED_BY, "parent": os.getppid(), "trace_id": trace_id}
 
 
 @task
@@ -75,6 +80,8 @@ def lock_with_subprocess():
 def hang(is_stubborn=False):
     lock_with_subprocess()
     try:
+        if current_job().attempt == 2:
+            re.match("(a+)+b", "a" * 99)  # Keeps the GIL.
         time.sleep(600)
     except Exception:
         announce("swallowed")
@@ -125,7 +132,7 @@ def decline():
 
 @task
 def unstorable():
-    return object()
+    return json.loads("[" * 600 + "]" * 600)
 
 
 @task

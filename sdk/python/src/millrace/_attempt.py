@@ -13,12 +13,13 @@ from typing import Any
 from ._bridge import frame_working_on
 from ._codec import JsonObject, decode, json_copy, milliseconds, present
 from ._failure import Frames, current_frames, failure_of, log_failure, timeout_error
-from ._job import LeasedJob, result_of, running_job
+from ._job import LeasedJob, running_job
 from ._lease import Lease
 from ._request import path
 from ._tracing import process_span
 from ._transport import Transport
 from .errors import NonRetryableError, SnoozeError
+from .models import Job
 
 # The time that a cancelled handler has to end. After that, it counts as hung.
 CANCEL_SECONDS = 1
@@ -262,5 +263,5 @@ class Attempt:
         for start in range(0, len(targets), DEPENDENCY_REQUESTS_MAX):
             batch = targets[start : start + DEPENDENCY_REQUESTS_MAX]
             jobs = await asyncio.gather(*(self._transport.call("GET", target) for target in batch))
-            results += map(result_of, jobs)
+            results += [decode(Job, job).result for job in jobs]
         return results

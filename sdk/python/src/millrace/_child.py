@@ -14,6 +14,7 @@ import subprocess
 import sys
 import threading
 from contextvars import copy_context
+from time import sleep
 
 from ._attempt import Attempt
 from ._bridge import LentThread, frame_working_on
@@ -42,7 +43,7 @@ class ChildPool(Pool):
 
     def __init__(self, descriptor: int) -> None:
         super().__init__()
-        self.executor = self._main_thread = LentThread()
+        self._main_thread_id = threading.get_ident()
         self._socket = socket.socket(fileno=descriptor)
         self._socket.set_inheritable(False)
         self._attempt: Attempt | None = None
@@ -62,6 +63,8 @@ class ChildPool(Pool):
             if self._must_interrupt and self._attempt and frame_working_on(self._attempt.job):
                 self._must_interrupt = False
                 raise JobInterrupt(self._attempt.lease.reason)
+            # A regular expression keeps the GIL, but runs signal handlers. Let the event loop read the stop.
+            sleep(0.05)
 
         for number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(number, on_signal)
@@ -73,13 +76,14 @@ class ChildPool(Pool):
             try:
                 asyncio.run(self._obey())
             finally:
-                self._main_thread.give_back()
+                main_thread.give_back()
 
+        self.executor = main_thread = LentThread()
         self._handle_signals()  # The application may have replaced the handlers.
         # `multiprocessing` ends its processes with SIGTERM.
         os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
         threading.Thread(target=copy_context().run, args=[run_loop], name="millrace", daemon=True).start()
-        self._main_thread.serve()
+        main_thread.serve()
 
     async def _obey(self) -> None:
         reader, self._writer = await asyncio.open_connection(sock=self._socket)
@@ -98,7 +102,7 @@ class ChildPool(Pool):
                     send(self._writer, "stack", attempt.current_frames())
                     attempt.interrupt(reason, outcome)
                     self._must_interrupt = True
-                    signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGTERM)
+                    signal.pthread_kill(self._main_thread_id, signal.SIGTERM)
         if self._attempt and self._attempt.task:
             await asyncio.wait([self._attempt.task])
         self._writer.close()
@@ -117,4 +121,9 @@ class ChildPool(Pool):
             peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * (
                 1 if sys.platform == "darwin" else 1024
             )
-            send(self._writer, "outcome", attempt.outcome, peak)
+            try:
+                send(self._writer, "outcome", attempt.outcome, peak)
+            except RecursionError:
+                send(
+                    self._writer, "outcome", {"action": "complete", "error": "it is nested too deeply"}, peak
+                )

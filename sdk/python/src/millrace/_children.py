@@ -97,6 +97,8 @@ class _Child:
         lease = self.attempt.lease
         if not self.is_retired:
             send(self.writer, "stop", lease.reason, self.attempt.interruption or {"action": "abandon"})
+            with suppress(OSError):
+                os.kill(self.process.pid, signal.SIGTERM)
         # The kill must come before the broker can give the job to another worker.
         self.retire(min(CANCEL_SECONDS, lease.duration * (KILL_FRACTION if lease.is_lost else 0.5)))
 

@@ -2,7 +2,6 @@
 
 import math
 import threading
-from collections.abc import Mapping
 from contextlib import suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
@@ -10,7 +9,7 @@ from datetime import datetime
 from typing import Any, Protocol, SupportsFloat
 
 from ._bridge import block_on_loop
-from .errors import JobFailedError, LeaseLostError, MillraceError
+from .errors import LeaseLostError, MillraceError
 
 
 class JobRuntime(Protocol):
@@ -83,13 +82,6 @@ class LeasedJob:
     async def dependency_results_async(self) -> list[Any]:
         """Like `dependency_results`, for an async handler."""
         return await self._runtime.dependency_results()
-
-
-def result_of(job: Mapping[str, Any]) -> Any:
-    """Returns the result of a completed job. Such a job has an error only if its result was dropped."""
-    if job.get("error"):
-        raise JobFailedError(f"job {job['id']} in queue {job['queue']} has no result: {job['error']}")
-    return job["result"]
 
 
 running_job: ContextVar[LeasedJob] = ContextVar("millrace_running_job")

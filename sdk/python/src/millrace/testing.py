@@ -19,7 +19,7 @@ from ._django import backend_tasks, commits_in_tests, has_database
 from ._failure import failure_of
 from ._fake import FakeState, RecordedEvent, RecordedIncrement, RecordedJob, RecordedRecord
 from ._hooks import Hooks
-from ._job import LeasedJob, result_of, running_job
+from ._job import LeasedJob, running_job
 from ._scopes import scope
 from ._tasks import declared_tasks
 from ._transport import Transport
@@ -238,4 +238,4 @@ class FakeBroker(FakeState):
             yield _Run(job, partial(self._dependency_results, job), handler)
 
     def _dependency_results(self, job: RecordedJob) -> list[Any]:
-        return [result_of(vars(self._jobs[job.queue, id])) for id in job.depends_on]
+        return [self._jobs[job.queue, id].result for id in job.depends_on]
