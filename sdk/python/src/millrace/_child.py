@@ -99,7 +99,11 @@ class ChildPool(Pool):
                     )
                     self._attempt.start(handler)
                 case ("stop", reason, outcome), Attempt() as attempt:
-                    send(self._writer, "stack", attempt.current_frames())
+                    send(
+                        self._writer,
+                        "stack",
+                        [each for each in attempt.current_frames() if each[0] != __file__],
+                    )
                     attempt.interrupt(reason, outcome)
                     self._must_interrupt = True
                     signal.pthread_kill(self._main_thread_id, signal.SIGTERM)
