@@ -11,10 +11,9 @@ import { eventually } from './scenarios/scenario.ts'
 const TWO_ATTEMPTS = { retry: { attempts: 2, delay_ms: 0 } }
 const ONE_ATTEMPT = { retry: { attempts: 1 } }
 
-/** Tests the child processes of `millrace-worker`, with the tasks in `python-worker/app.py`. */
-export function describePythonWorker(python: string): void {
-  let broker: HttpBroker
-  let queueCount = 0
+let broker: HttpBroker
+let python: string
+let queueCount = 0
 
   /** Starts a worker with its own queue and directory. */
   async function start({ onTestFinished }: TestContext, ...args: string[]) {
@@ -46,42 +45,25 @@ export function describePythonWorker(python: string): void {
     return { worker, queue, enqueue, ended, run, tracked, touch }
   }
 
+/** Tests the child processes of `millrace-worker`, with the tasks in `python-worker/`. */
+export function describePythonWorker(interpreter: string): void {
   describe.concurrent('the worker command', () => {
     beforeAll(async () => {
+      python = interpreter
       broker = await startHttpBroker()
     })
     afterAll(() => broker.kill())
+    testChildren()
+    testStops()
+    testReports()
+  })
+}
 
+function testChildren(): void {
     it('renews the lease of a task that holds the GIL', async (context) => {
       const { run } = await start(context, '--lease', '3')
       const job = await run('hold_gil', { seconds: 4 })
       context.expect(job.attempts).toMatchObject([{ outcome: 'completed' }])
-    })
-
-    it('ends a timed-out task and its subprocess before the retry, and logs one error', async (context) => {
-      const { worker, run, tracked } = await start(context)
-      const job = await run('hang', { is_stubborn: true }, { timeout_ms: 500, ...TWO_ATTEMPTS })
-      context
-        .expect(job.attempts)
-        .toMatchObject(
-          ['time.sleep(600)', 're.match('].map((line) => ({
-            outcome: 'timed-out',
-            error_stack: context.expect.stringContaining(line),
-          })),
-        )
-      context.expect(worker.stdout.match(/^[a-z]+/gm)).toEqual(['started', 'finally', 'started', 'finally'])
-      context.expect(await tracked()).toEqual(["JobTimeout in ['match']"])
-    })
-
-    it('stops tasks that are cancelled or lose their lease', async (context) => {
-      const { worker, queue, enqueue, ended, tracked } = await start(context, '--lease', '3', '-c', '2')
-      const [cancelled, deleted] = [await enqueue('hang_async'), await enqueue('hang')]
-      await worker.waitFor('stdout', /started.*started/s)
-      await broker.send(`POST ${queue}/jobs/${cancelled}/cancel`)
-      await broker.send(`DELETE ${queue}/jobs/${deleted}`)
-      await worker.waitFor('stdout', /finally.*finally/s)
-      context.expect(await ended(cancelled)).toMatchObject({ state: 'cancelled' })
-      context.expect(await tracked()).toBeUndefined()
     })
 
     it('fails only the job whose process crashes, and finishes the others on SIGTERM', async (context) => {
@@ -113,6 +95,46 @@ export function describePythonWorker(python: string): void {
       })
     })
 
+    it('exits with an error if it cannot replace its last child', async (context) => {
+      const { worker, run, touch } = await start(context)
+      await run('identify')
+      touch('broken')
+      await run('crash', { name: 'SIGKILL' }, ONE_ATTEMPT)
+      context.expect(await worker.exited).toMatchObject({
+        code: 1,
+        stderr: context.expect.stringContaining('failed to start a child process: it exited with status 3'),
+      })
+    })
+
+}
+
+function testStops(): void {
+    it('ends a timed-out task and its subprocess before the retry, and logs one error', async (context) => {
+      const { worker, run, tracked } = await start(context)
+      const job = await run('hang', { is_stubborn: true }, { timeout_ms: 500, ...TWO_ATTEMPTS })
+      context
+        .expect(job.attempts)
+        .toMatchObject(
+          ['time.sleep(600)', 're.match('].map((line) => ({
+            outcome: 'timed-out',
+            error_stack: context.expect.stringContaining(line),
+          })),
+        )
+      context.expect(worker.stdout.match(/^[a-z]+/gm)).toEqual(['started', 'finally', 'started', 'finally'])
+      context.expect(await tracked()).toEqual(["JobTimeout in ['match']"])
+    })
+
+    it('stops tasks that are cancelled or lose their lease', async (context) => {
+      const { worker, queue, enqueue, ended, tracked } = await start(context, '--lease', '3', '-c', '2')
+      const [cancelled, deleted] = [await enqueue('hang_async'), await enqueue('hang')]
+      await worker.waitFor('stdout', /started.*started/s)
+      await broker.send(`POST ${queue}/jobs/${cancelled}/cancel`)
+      await broker.send(`DELETE ${queue}/jobs/${deleted}`)
+      await worker.waitFor('stdout', /finally.*finally/s)
+      context.expect(await ended(cancelled)).toMatchObject({ state: 'cancelled' })
+      context.expect(await tracked()).toBeUndefined()
+    })
+
     it('takes its children and their subprocesses with it when it is killed', async (context) => {
       const { worker, enqueue } = await start(context)
       await enqueue('orphan')
@@ -131,9 +153,12 @@ export function describePythonWorker(python: string): void {
       )
     })
 
+}
+
+function testReports(): void {
     it('cancels an async Django task, mails its failure once, and logs each line once', async (context) => {
-      const { worker, run } = await start(context, '--settings', 'site_with_tasks')
-      const options = { name: 'site_with_tasks.tasks.wait', ...TWO_ATTEMPTS }
+      const { worker, run } = await start(context, '--settings', 'mysite')
+      const options = { name: 'mysite.tasks.wait', ...TWO_ATTEMPTS }
       await run('', { args: [0] }, options)
       await run('', { args: [600] }, { ...options, timeout_ms: 1_000, ...ONE_ATTEMPT })
       const { stdout, stderr } = await worker.kill('SIGTERM')
@@ -141,17 +166,6 @@ export function describePythonWorker(python: string): void {
       context.expect(stdout.match(/^Subject: .*ERROR/gm)).toHaveLength(2)
       context.expect(stderr.match(/ERROR \w+/g)).toEqual(['ERROR millrace', 'ERROR millrace'])
       context.expect(stderr.match(/waiting for 600/g)).toHaveLength(1)
-    })
-
-    it('exits with an error if it cannot replace its last child', async (context) => {
-      const { worker, run, touch } = await start(context)
-      await run('identify')
-      touch('broken')
-      await run('crash', { name: 'SIGKILL' }, ONE_ATTEMPT)
-      context.expect(await worker.exited).toMatchObject({
-        code: 1,
-        stderr: context.expect.stringContaining('failed to start a child process: it exited with status 3'),
-      })
     })
 
     it.for(['processes', 'threads'])('reports each final failure once, with %s', async (pool, context) => {
@@ -178,5 +192,6 @@ export function describePythonWorker(python: string): void {
       context.expect(worker.stdout.match(/Captured/g)).toHaveLength(3)
       context.expect(await ended(once)).toMatchObject({ state: 'failed', error_type: 'WorkerStopped' })
     })
-  })
+
 }
+

@@ -3,7 +3,7 @@
 import os
 
 SECRET_KEY = "test"
-INSTALLED_APPS = ["django_tasks", "site_with_tasks"]
+INSTALLED_APPS = ["django_tasks", "mysite"]
 TASKS = {"default": {"BACKEND": "millrace.django_tasks.MillraceBackend", "QUEUES": [os.environ["QUEUE"]]}}
 ADMINS = [("Ann", "ann@example.com")]
 EMAIL_BACKEND = "django.core.mail.backends.console.EmailBackend"
