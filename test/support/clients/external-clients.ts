@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { packageRoot } from '../runtime/package-root.ts'
 
 /** A third-party program that may not be installed. */
-export interface ExternalClient {
+interface ExternalClient {
   readonly name: string
   /** The command to run, or null if not installed. */
   readonly command: string | null

@@ -8,7 +8,8 @@ const SDK = join(packageRoot, 'sdk/python')
 const INSTALL_MS_MAX = 900_000
 
 /** Finds a Python interpreter that can create virtual environments. */
-export const findVenvPython = () => findPythonWith('ensurepip', 'python3-venv')
+export const findVenvPython = (): ReturnType<typeof findPythonWith> =>
+  findPythonWith('ensurepip', 'python3-venv')
 
 /**
  * Creates the virtual environment `dist/venvs/NAME` with `packages` and this checkout's SDK, and resolves to its
