@@ -9,6 +9,7 @@ import com.fasterxml.jackson.datatype.jsr310.JavaTimeModule;
 import io.millrace.BackgroundTask;
 import io.millrace.Counters;
 import io.millrace.HeldLock;
+import io.millrace.Job;
 import io.millrace.JobFilter;
 import io.millrace.JobHandlers;
 import io.millrace.JobState;
@@ -148,11 +149,19 @@ final class Driver {
       case "jobs.enqueue" -> jobs().enqueue(queue, newJob());
       case "jobs.enqueue_many" -> client.jobs().enqueueMany(queue, batch());
       case "jobs.get" -> client.jobs().get(queue, text("job"));
-      case "jobs.wait_for" -> client.jobs().waitFor(queue, text("job"), Duration.ofHours(1));
+      case "jobs.wait_for" -> shown(client.jobs().waitFor(queue, text("job"), Duration.ofHours(1)));
+      case "jobs.result" -> client.jobs().waitFor(queue, text("job"), Duration.ofHours(1)).result();
       case "jobs.cancel" -> client.jobs().cancel(queue, text("job"));
-      case "jobs.find" -> client.jobs().find(queue, text("deduplication_id")).orElse(null);
+      case "jobs.find" ->
+          client
+              .jobs()
+              .find(queue, text("deduplication_id"), optional("name").orElse(null))
+              .orElse(null);
       case "jobs.cancel_by_deduplication_id" ->
-          client.jobs().cancelByDeduplicationId(queue, text("deduplication_id"));
+          client
+              .jobs()
+              .cancelByDeduplicationId(
+                  queue, text("deduplication_id"), optional("name").orElse(null));
       case "jobs.retry" -> client.jobs().retry(queue, text("job"));
       case "jobs.promote" -> client.jobs().promote(queue, text("job"));
       case "jobs.delete" -> run(() -> client.jobs().delete(queue, text("job")));
@@ -330,10 +339,18 @@ final class Driver {
     return jobs;
   }
 
+  /** Serializing a job would read its result, which throws if that was dropped. */
+  private static Object shown(Job job) {
+    return "ResultDropped".equals(job.errorType())
+        ? Map.of("state", job.state(), "attempt", job.attempt(), "error", job.error())
+        : job;
+  }
+
   private NewJob newJob() {
     var job = NewJob.of(request.get("payload"));
     job = optional("name").map(job::name).orElse(job);
     job = request.has("retry") ? job.attempts(request.at("/retry/attempts").asInt()) : job;
+    job = request.has("at_most_once") ? job.atMostOnce() : job;
     job = request.has("debounce") ? job.debounce() : job;
     job = duration("delay_ms").map(job::delay).orElse(job);
     job = optional("run_at").map(Instant::parse).map(job::runAt).orElse(job);
@@ -378,6 +395,7 @@ final class Driver {
             .put("job", job.id())
             .put("name", job.name())
             .put("attempt", job.attempt())
+            .put("last_attempt", job.isLastAttempt())
             .put("group", job.group().orElse(null))
             .put("schedule_id", job.scheduleId().orElse(null))
             .set("payload", job.payload());

@@ -30,7 +30,7 @@ type Request = Fields<'id' | 'client' | 'target' | 'work' | 'limit' | 'attempts'
   Fields<'event_types' | 'names', string[]> &
   Fields<'endpoint_settings' | 'retry', object> &
   Fields<'payload' | 'result', unknown> &
-  Fields<'fail_closed' | 'unserializable' | 'hangs' | 'routing' | 'debounce', boolean> &
+  Fields<'fail_closed' | 'unserializable' | 'hangs' | 'routing' | 'debounce' | 'at_most_once', boolean> &
   Fields<'match' | 'descriptor', Record<string, string>> &
   Fields<'descriptor_header', string> &
   Fields<'unit', 'domain' | 'key'> &
@@ -200,6 +200,7 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
       retry: fromWire(request.retry),
       idempotencyKey: request.idempotency_key,
       debounce: request.debounce,
+      atMostOnce: request.at_most_once,
       delayMs: request.delay_ms,
       runAt: request.run_at && new Date(request.run_at),
       priority: request.priority,
@@ -217,10 +218,11 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
     ),
   'jobs.get': ({ jobs }, { queue, job }) => jobs.get(queue, job),
   'jobs.list': ({ jobs }, { queue, state, name, search }) => all(jobs.list(queue, { state, name, search })),
-  'jobs.find': ({ jobs }, { queue, deduplication_id: id }) => jobs.find(queue, id),
-  'jobs.cancel_by_deduplication_id': ({ jobs }, { queue, deduplication_id: id }) =>
-    jobs.cancelByDeduplicationId(queue, id),
+  'jobs.find': ({ jobs }, { queue, deduplication_id: id, name }) => jobs.find(queue, id, { name }),
+  'jobs.cancel_by_deduplication_id': ({ jobs }, { queue, deduplication_id: id, name }) =>
+    jobs.cancelByDeduplicationId(queue, id, { name }),
   'jobs.wait_for': ({ jobs }, { queue, job }) => jobs.waitFor(queue, job),
+  'jobs.result': async ({ jobs }, { queue, job }) => (await jobs.waitFor(queue, job)).result,
   'jobs.cancel': ({ jobs }, { queue, job }) => jobs.cancel(queue, job),
   'jobs.retry': ({ jobs }, { queue, job }) => jobs.retry(queue, job),
   'jobs.promote': ({ jobs }, { queue, job }) => jobs.promote(queue, job),

@@ -69,6 +69,7 @@ def start_work(id: int, options: Json, handle: HeldLock | LeasedJob, results: ob
             "job": handle.id,
             "name": handle.name,
             "attempt": handle.attempt,
+            "last_attempt": handle.last_attempt,
             "payload": handle.payload,
             "schedule_id": handle.schedule_id,
             "group": handle.group,
@@ -244,6 +245,9 @@ async def execute(id: int, op: str, client: Any, arguments: Json) -> object:
             return await within(client.locks.acquire(**arguments), work)
         case "locks.try":
             return await within(client.locks.try_acquire(**arguments), bool)
+        case "jobs.result":
+            job: Any = await call(client.jobs.wait_for, **arguments)
+            return job.result
         case "stop":
             created[arguments["target"]].stop()
         case "finish":

@@ -175,6 +175,28 @@ export const WORKER_SCENARIOS: Scenarios = {
     expect(await client.call('jobs.get', other)).toMatchObject({ state: 'delayed' })
   },
 
+  async 'keeps the deduplication IDs of job names apart'({ client, name: queue }) {
+    await client.call('queues.set', { name: queue })
+    const [ship, bill] = ['ship', 'bill'].map((name) => ({ queue, name, deduplication_id: '17' }))
+    const [shipped, billed] = [await client.enqueue(queue, ship), await client.enqueue(queue, bill)]
+    expect(await client.call('jobs.find', ship)).toMatchObject({ id: shipped.job })
+    expect(await client.call('jobs.cancel_by_deduplication_id', ship)).toBe(true)
+    expect(await client.call('jobs.get', billed)).toMatchObject({ state: 'waiting' })
+  },
+
+  async 'starts an at-most-once job again after a snooze, but not after a shutdown'({ client, name }) {
+    await client.call('queues.set', { name })
+    const job = await client.enqueue(name, { at_most_once: true, delay_ms: -HOUR_MS })
+    const worker = client.start('jobs.work', { queue: name, stop_timeout_ms: 100 })
+    await client.finish(await worker.next('started'), { snooze_ms: 0 })
+    expect(await worker.next('started')).toMatchObject({ attempt: 1, last_attempt: true })
+    await client.stop(worker)
+    expect(await client.call('jobs.wait_for', job)).toMatchObject({
+      state: 'failed',
+      attempts: [{ error_type: 'WorkerStopped' }],
+    })
+  },
+
   async 'runs jobs by priority, then in order'({ client, name }) {
     await client.call('queues.set', { name })
     await client.call('jobs.enqueue_many', { queue: name, payloads: ['first', 'second'] })
@@ -232,6 +254,12 @@ export const WORKER_SCENARIOS: Scenarios = {
         state: 'completed',
         attempt: 1,
         error: expect.stringMatching(/result was dropped: .*(large|JSON|serializ)/),
+      })
+      await expect(client.call('jobs.result', job)).rejects.toThrow('result was dropped')
+      const dependent = await client.enqueue(name, { depends_on: [job.job] })
+      expect(await client.call('jobs.wait_for', dependent)).toMatchObject({
+        state: 'failed',
+        error: expect.stringContaining('result was dropped'),
       })
     }
   },
