@@ -238,6 +238,7 @@ describe('the work limit', () => {
     const work = () => budget(REQUEST_WORK_MAX)
     run(`sadd k ${numbers(ELEMENTS_MAX)}`)
     expect(run(`sunionstore ${copy} k`, work())).toBe(ELEMENTS_MAX)
+    expect(run(`sunionstore k k ${copy}`, work())).toBe(ELEMENTS_MAX)
     expect(run(`sinterstore k k ${copy}`, work())).toBe(ELEMENTS_MAX)
     expect(run('sscan k 0', work())).toHaveProperty('1.length', ELEMENTS_MAX)
     expect(run(`spop ${copy} ${ELEMENTS_MAX - 1}`, work())).toHaveProperty('set.length', ELEMENTS_MAX - 1)

@@ -10,7 +10,7 @@ import {
   NO_KEYS,
   type Usage,
 } from './command.ts'
-import { isSelected } from './scan.ts'
+import { matchesGlob } from './glob.ts'
 
 const WRITE_CHANNEL: Usage = {
   keys: [],
@@ -57,7 +57,10 @@ function describeChannels([, name, ...args]: Arguments, context: CommandContext)
     for (const channel of counts.keys()) {
       context.spend(1 / 2 + channel.length / 256)
       // As in KEYS, the ACL check comes first, so that the cost of a pattern reveals no hidden name.
-      if (context.allows('read', 'channel', channel) && isSelected(args[0] ?? '*', channel, context))
+      if (
+        context.allows('read', 'channel', channel) &&
+        (args.length === 0 || matchesGlob(args[0]!, channel, context))
+      )
         channels.add(channel)
     }
   return [...channels]

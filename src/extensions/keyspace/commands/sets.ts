@@ -152,7 +152,7 @@ function union(sets: UnorderedSet[], context: CommandContext): ByteString[] {
   const all = new UnorderedSet()
   for (const set of sets)
     for (const member of membersOf(set, context)) {
-      context.spend(3 / 4 + member.length / 128)
+      context.spend(1 / 2 + member.length / 128)
       all.add(member)
     }
   return all.members()
