@@ -7,6 +7,7 @@ import time
 from pathlib import Path
 
 from celery import Celery
+from celery.exceptions import Reject
 from kombu import Exchange, Queue
 from kombu.common import Broadcast
 
@@ -34,6 +35,12 @@ def create_app(settings):
         if self.request.retries < 2:
             raise self.retry(countdown=countdown, exc=KeyError("busy"))
         return self.request.retries
+
+    @app.task(shared=False, name="requeue", bind=True, acks_late=True)
+    def requeue(self):
+        if not self.request.delivery_info["redelivered"]:
+            raise Reject(requeue=True)
+        return "redelivered"
 
     def hold(log, label, until=None):
         """Appends `label` to a file, and then waits for the file `until` to exist."""

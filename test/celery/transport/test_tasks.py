@@ -46,6 +46,10 @@ def test_a_job_shows_the_true_outcome_of_its_task(shop):
     assert "in explode" in jobs[1].attempts[0].error_stack
     assert jobs[4].result == {"state": "SUCCESS", "result": "7"}
     assert shop.send("echo", b"\xff", serializer="pickle", compression="zlib").get(60) == b"\xff"
+    for serializer in ("json", "pickle"):
+        assert shop.send("echo", "é" * 150_000, serializer=serializer).get(60) == "é" * 150_000
+    assert shop.send("requeue").get(60) == "redelivered"
+    assert "broker_url" in shop.app.bugreport()
     assert chord(shop.app.tasks["echo"].s(n) for n in range(3))(shop.app.tasks["echo"].s()).get(60) == [
         0,
         1,
@@ -107,8 +111,8 @@ def test_priorities_and_routes(shop):
     shop.send("echo", queue="mail:high priority")
     with pytest.raises(InvalidRequestError, match="no declared queue receives routing key 'lost'"):
         shop.send("echo", exchange="topics", routing_key="lost")
-    with pytest.raises(PayloadTooLargeError, match="task echo .* task_compression"):
-        shop.send("echo", "x" * 300_000)
+    with pytest.raises(PayloadTooLargeError, match="task echo .* pass a reference"):
+        shop.send("echo", os.urandom(300_000).hex())
     shop.worker()
 
     eventually(lambda: len(shop.starts()) == 4)

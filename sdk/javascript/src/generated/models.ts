@@ -1516,6 +1516,8 @@ export type LeasedJob = {
   "tracestate"?: string
   /** The timeout of this attempt, in milliseconds. Stop the work when it has passed. */
   "timeoutMs"?: number
+  /** True if an earlier attempt failed or was interrupted, even one that did not count. Otherwise omitted. */
+  "redelivered"?: boolean
   /** The name of the schedule that enqueued the job. */
   "scheduleId"?: string
   /** The time for which the schedule run was planned. */

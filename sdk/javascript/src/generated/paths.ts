@@ -3907,6 +3907,8 @@ export type LeasedJob = {
   "tracestate"?: string
   /** The timeout of this attempt, in milliseconds. Stop the work when it has passed. */
   "timeout_ms"?: number
+  /** True if an earlier attempt failed or was interrupted, even one that did not count. Otherwise omitted. */
+  "redelivered"?: boolean
   /** The name of the schedule that enqueued the job. */
   "schedule_id"?: string
   /** The time for which the schedule run was planned. */

@@ -81,10 +81,11 @@ function attemptJson({ record, progress }: StoredAttempt, job: JobSummary) {
 
 /** Returns the JSON text of an array of leased jobs. */
 export function leasedJobsText(jobs: readonly LeasedJob[]): string {
-  const texts = jobs.map(({ id, name, token, attempt, isLastAttempt, isAtMostOnce, payload, timeoutMs }) => {
+  const texts = jobs.map((job) => {
+    const { id, name, token, attempt, isLastAttempt, isAtMostOnce, isRedelivered, payload, timeoutMs } = job
     const [header, payloadText] = decodeValue<JobHeader>(payload.text)
     // Most jobs have no optional fields, and a template is several times faster than `JSON.stringify`.
-    if ((name ?? timeoutMs) === undefined && payload.text?.startsWith('\n'))
+    if ((name ?? timeoutMs) === undefined && !isRedelivered && payload.text?.startsWith('\n'))
       return `{"id":"${id}","token":${token},"attempt":${attempt},"last_attempt":${isLastAttempt},"at_most_once":${isAtMostOnce},"payload":${payloadText}}`
     return objectText(
       {
@@ -94,6 +95,7 @@ export function leasedJobsText(jobs: readonly LeasedJob[]): string {
         attempt,
         last_attempt: isLastAttempt,
         at_most_once: isAtMostOnce,
+        redelivered: isRedelivered || undefined,
         timeout_ms: timeoutMs,
         ...headerJson(header),
       },

@@ -372,6 +372,9 @@ const LEASED_JOB = object('LeasedJob', {
     {
       ...HEADER_FIELDS,
       timeout_ms: integer('The timeout of this attempt, in milliseconds. Stop the work when it has passed.'),
+      redelivered: boolean(
+        'True if an earlier attempt failed or was interrupted, even one that did not count. Otherwise omitted.',
+      ),
       ...RUN_FIELDS,
     },
     {

@@ -290,6 +290,8 @@ export interface LeasedJob {
   readonly attempt: number
   readonly isLastAttempt: boolean
   readonly isAtMostOnce: boolean
+  /** Whether the job's history has an earlier attempt, even one that did not count. */
+  readonly isRedelivered: boolean
   /** See `encodeValue`. The header is a `JobHeader`. */
   readonly payload: StoredValue
   readonly timeoutMs?: number | undefined

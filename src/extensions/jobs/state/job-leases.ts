@@ -318,6 +318,7 @@ function leasedJob(queue: Queue, job: Job, id: string, { token }: Lease, context
     attempt,
     isLastAttempt,
     isAtMostOnce,
+    isRedelivered: job.sequence > 0,
     payload,
     timeoutMs: timeoutMsOf(queue, job),
   }

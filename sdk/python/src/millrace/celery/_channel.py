@@ -14,7 +14,7 @@ from celery.worker.consumer.mingle import Mingle
 from kombu import serialization
 from kombu.common import maybe_declare
 from kombu.exceptions import ChannelError
-from kombu.transport import virtual
+from kombu.transport import TRANSPORT_ALIASES, virtual
 
 from .._codec import JsonObject, seconds
 from .._options import ClientOptions
@@ -28,6 +28,9 @@ _TRANSIENT = 1
 _DRIVER_TYPE = "millrace"
 # A starting worker then asks the others which tasks are revoked.
 Mingle.compatible_transports.add(_DRIVER_TYPE)
+# To mask a password, `celery report` and `inspect conf` find the transport by the scheme of `broker_url`.
+for _scheme in ("http", "https"):
+    TRANSPORT_ALIASES.setdefault(_scheme, "millrace.celery:Transport")
 
 
 class Channel(virtual.Channel):  # type: ignore[misc]

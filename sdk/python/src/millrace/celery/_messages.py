@@ -1,11 +1,13 @@
 """Conversions between Kombu's messages and jobs."""
 
+import base64
 import json
 import time
 import uuid
 from datetime import datetime
 from typing import Any
 
+from kombu import compression
 from kombu.utils import json as kombu_json
 
 from .._codec import PAYLOAD_BYTES_MAX, JsonObject, present
@@ -22,9 +24,11 @@ def job_of(message: JsonObject, priority: int) -> JsonObject:
     """Returns the job that carries a message. Only a task with an ETA needs an ID, for `revoke`."""
     headers, text = message["headers"], kombu_json.dumps(message, ensure_ascii=False, separators=(",", ":"))
     if (size := len(text.encode(errors="backslashreplace"))) > PAYLOAD_BYTES_MAX:
+        if not headers.get("compression"):
+            return job_of(_compressed(message), priority)
         raise PayloadTooLargeError(
-            f"the message of task {headers.get('task')} has {size} bytes, but the limit is "
-            f"{PAYLOAD_BYTES_MAX}: pass a reference to the data, or set task_compression"
+            f"the compressed message of task {headers.get('task')} has {size} bytes, but the limit is "
+            f"{PAYLOAD_BYTES_MAX}: pass a reference to the data"
         )
     # Kombu's encoder marks values such as datetimes, which only its own decoder must restore.
     job = present(name=headers.get("task"), payload=json.loads(text), priority=priority, retry=_RETRY)
@@ -33,6 +37,19 @@ def job_of(message: JsonObject, priority: int) -> JsonObject:
         is_retry = bool(headers.get("retries"))
         job.update(run_at=headers["eta"], deduplication_id=deduplication_id(headers["id"]), debounce=is_retry)
     return job
+
+
+def _compressed(message: JsonObject) -> JsonObject:
+    """A chain carries the signatures of all its later tasks, so it can be large even with small arguments."""
+    properties = message["properties"]
+    body = base64.b64decode(message["body"]) if properties["body_encoding"] else message["body"].encode()
+    body, method = compression.compress(body, "zlib")
+    return {
+        **message,
+        "body": base64.b64encode(body).decode(),
+        "headers": {**message["headers"], "compression": method},
+        "properties": {**properties, "body_encoding": "base64"},
+    }
 
 
 def message_of(job: JsonObject, queue: str) -> JsonObject:
@@ -48,6 +65,7 @@ def message_of(job: JsonObject, queue: str) -> JsonObject:
             "headers": {"lang": "py", "task": job.get("name"), "id": str(uuid.uuid4())},
             "properties": {"delivery_info": {"exchange": "", "routing_key": queue}},
         }
+    message["properties"]["delivery_info"]["redelivered"] = job.get("redelivered", False)
     eta = message["headers"].get("eta")
     if eta and datetime.fromisoformat(eta).timestamp() > time.time() + _CLOCK_SKEW_SECONDS_MAX:
         message["headers"]["eta"] = None
