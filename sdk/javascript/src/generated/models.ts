@@ -1516,7 +1516,7 @@ export type LeasedJob = {
   "tracestate"?: string
   /** The timeout of this attempt, in milliseconds. Stop the work when it has passed. */
   "timeoutMs"?: number
-  /** True if an earlier attempt failed or was interrupted, even one that did not count. Otherwise omitted. */
+  /** True if the job was leased before, even if that used no attempt. Otherwise omitted. */
   "redelivered"?: boolean
   /** The name of the schedule that enqueued the job. */
   "scheduleId"?: string

@@ -373,7 +373,7 @@ const LEASED_JOB = object('LeasedJob', {
       ...HEADER_FIELDS,
       timeout_ms: integer('The timeout of this attempt, in milliseconds. Stop the work when it has passed.'),
       redelivered: boolean(
-        'True if an earlier attempt failed or was interrupted, even one that did not count. Otherwise omitted.',
+        'True if the job was leased before, even if that used no attempt. Otherwise omitted.',
       ),
       ...RUN_FIELDS,
     },

@@ -152,3 +152,17 @@ it.each([
   fixture.pass(30_000)
   expect(show(id).state).toBe(state)
 })
+
+it.each(['release', 'abandon'] as const)(
+  'marks a job as redelivered after `%s`, which uses no attempt',
+  (action) => {
+    enqueue({})
+    const jobs = take()
+    report(action, jobs)
+    fixture.restart()
+    expect([...jobs, ...take()]).toMatchObject([
+      { isRedelivered: false },
+      { isRedelivered: true, attempt: 1 },
+    ])
+  },
+)

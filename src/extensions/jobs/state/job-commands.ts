@@ -290,7 +290,7 @@ export interface LeasedJob {
   readonly attempt: number
   readonly isLastAttempt: boolean
   readonly isAtMostOnce: boolean
-  /** Whether the job's history has an earlier attempt, even one that did not count. */
+  /** Whether the job was leased before, even if that used no attempt. */
   readonly isRedelivered: boolean
   /** See `encodeValue`. The header is a `JobHeader`. */
   readonly payload: StoredValue

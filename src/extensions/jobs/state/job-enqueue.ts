@@ -208,6 +208,7 @@ function createJob(
     isSuperseded: false,
     isAtMostOnce: false,
     isReceived: false,
+    isReleased: false,
     isResultDropped: false,
     attempt: 0,
     enqueuedMs: wallMs,

@@ -243,7 +243,12 @@ function isFreeRelease(queue: Queue, job: Job, { isSafeToRepeat = false }: JobRe
 
 /** Returns a job to its queue after `delayMs`, as if the attempt had not started. */
 function release(changes: JobChanges, job: Job, delayMs: number): void {
-  const released = { ...job, attempt: job.attempt - 1, isIsolated: job.isIsolated && delayMs === 0 }
+  const released = {
+    ...job,
+    attempt: job.attempt - 1,
+    isReleased: true,
+    isIsolated: job.isIsolated && delayMs === 0,
+  }
   changes.store(progressKey(job, 0), '')
   if (job.stage === 'stopping') changes.finish(released, 'cancelled')
   else changes.set(availableIn(released, delayMs, changes.wallMs))
@@ -318,7 +323,7 @@ function leasedJob(queue: Queue, job: Job, id: string, { token }: Lease, context
     attempt,
     isLastAttempt,
     isAtMostOnce,
-    isRedelivered: job.sequence > 0,
+    isRedelivered: job.sequence > 0 || job.isReleased,
     payload,
     timeoutMs: timeoutMsOf(queue, job),
   }

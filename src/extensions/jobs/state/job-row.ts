@@ -63,6 +63,8 @@ export interface Job {
   readonly isAtMostOnce: boolean
   /** Whether the worker has renewed the running attempt, and so is known to have received the job. */
   readonly isReceived: boolean
+  /** Whether a worker has ever returned the job, which leaves no attempt in its history. */
+  readonly isReleased: boolean
   /** A keyed 40-bit hash of the job's group, or 0 if it has none. */
   readonly group: number
   /** The job's own timeout per attempt, or 0. */
@@ -118,6 +120,8 @@ const RESULT_DROPPED = 0x80
 const RETRY_ID = 0x3fff
 const AT_MOST_ONCE = 0x4000
 const RECEIVED = 0x8000
+/** The top bit of the `stallCount` byte, whose count never exceeds 100. */
+const RELEASED = 0x80
 export const TAG_COUNT = 2 ** 24
 const HYPHEN = 0x2d
 const BASE_36 = Buffer.from('0123456789abcdefghijklmnopqrstuvwxyz')
@@ -146,7 +150,8 @@ export function decodeJob(rows: DataView, at: number): Job {
     group: read40(rows, at + AT.group),
     timeoutMs: rows.getUint32(at + AT.timeoutMs),
     delayMs: read40(rows, at + AT.delayMs),
-    stallCount: rows.getUint8(at + AT.stallCount),
+    stallCount: rows.getUint8(at + AT.stallCount) & ~RELEASED,
+    isReleased: rows.getUint8(at + AT.stallCount) >= RELEASED,
     sequence: rows.getUint8(at + AT.sequence),
     reportedToken: rows.getFloat64(at + AT.reportedToken),
     hash: hash === 0 ? null : [hash, rows.getInt32(at + AT.hash + 4), rows.getInt32(at + AT.hash + 8)],
@@ -179,7 +184,7 @@ export function encodeJobs(jobs: readonly Job[]): Buffer {
     write40(rows, at + AT.group, job.group)
     rows.setUint32(at + AT.timeoutMs, job.timeoutMs)
     write40(rows, at + AT.delayMs, job.delayMs)
-    rows.setUint8(at + AT.stallCount, job.stallCount)
+    rows.setUint8(at + AT.stallCount, job.stallCount | (job.isReleased ? RELEASED : 0))
     rows.setUint8(at + AT.sequence, job.sequence)
     rows.setFloat64(at + AT.reportedToken, job.reportedToken)
     for (let word = 0; word < 3; word++) rows.setInt32(at + AT.hash + 4 * word, job.hash?.[word] ?? 0)
