@@ -61,7 +61,7 @@ async function runPytest(
   const environment = {
     PATH: `${bin}:${process.env['PATH']}`,
     PYTHONPATH: join(packageRoot, 'test/celery'),
-    PYTEST_PLUGINS: `celery.contrib.pytest${brokerUrl.startsWith('http') ? ',suite_settings' : ''}`,
+    PYTEST_PLUGINS: `celery.contrib.pytest${brokerUrl.startsWith('http') ? ',suite-settings' : ''}`,
     WORKER_LOGLEVEL: 'INFO',
     TEST_BROKER: brokerUrl,
     TEST_BACKEND: resultBackend,
