@@ -50,7 +50,7 @@ from .errors import MillraceError, QueueNotFoundError
 # After the worker has exited or closed its connection: the time for the last reports.
 FLUSH_SECONDS = 5
 _BATCH_JOBS_MAX = 1000
-# The least time between two takes that empty a queue, or two reports. A stream of tasks then travels in batches.
+# The least time between two reports, or two takes that empty a queue. A stream of tasks then forms batches.
 _LINGER_SECONDS = 0.005
 
 
