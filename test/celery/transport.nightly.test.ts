@@ -34,7 +34,7 @@ describe.skipIf(findVenvPython().missing)(
         const secureUrls = urls.map((url) => url.replace('http:', 'https:'))
         const { key } = await adminAt(secureUrls[0]!)('POST /v1/api-keys', { scope: SCOPE })
 
-        await runTransportTests(join(bin, 'python'), [], {
+        await runTransportTests(join(bin, 'python'), ['task-tests.py', 'worker-tests.py'], {
           url: secureUrls.join(','),
           options: { token: key, ca_file: file('ca.pem') },
           backend: (await startCeleryBroker()).resultBackend,

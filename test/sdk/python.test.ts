@@ -203,7 +203,7 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
 
   it('runs Celery tasks as jobs', async () => {
     const { url, resultBackend } = await startCeleryBroker()
-    await runTransportTests(PYTHON, ['test_tasks.py'], { url, backend: resultBackend, pool: 'prefork' })
+    await runTransportTests(PYTHON, ['task-tests.py'], { url, backend: resultBackend, pool: 'prefork' })
   })
 
   it('runs the application of its Celery guide', async () => {
