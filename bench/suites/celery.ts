@@ -29,8 +29,10 @@ interface Outcome {
   readonly latenciesMs: readonly number[]
 }
 
-const TASK_COUNT = 1_000
-const LATENCY_TASK_COUNT = 150
+/** The number of tasks for each rate, and for the latency. */
+const MEASURED = [1_000, 150]
+/** The broker's CPU time per task falls for its first 5,000 tasks or so, while V8 optimizes the code. */
+const WARM_UP = [3_000, 1]
 const TIMEOUT_MS = 600_000
 
 async function runCelery(plan: Plan): Promise<SuiteOutput> {
@@ -40,11 +42,10 @@ async function runCelery(plan: Plan): Promise<SuiteOutput> {
   try {
     if (!(await hasRedis())) plan.log('celery: Redis is not measured: redis-server is not installed')
     else if (plan.hasReferences) sides.push(await startDurableRedis(plan))
-    // The warm-up round.
-    for (const side of sides) await runLoad(plan, python, side, LATENCY_TASK_COUNT / 10)
+    for (const side of sides) await runLoad(plan, python, side, WARM_UP)
     for (let count = 0; count < plan.runs; count++) {
       for (const side of sides) {
-        const { latenciesMs, ...rates } = await runLoad(plan, python, side, LATENCY_TASK_COUNT)
+        const { latenciesMs, ...rates } = await runLoad(plan, python, side, MEASURED)
         const [p50, p99] = [percentile(latenciesMs, 0.5), percentile(latenciesMs, 0.99)]
         const figures = Object.entries({ ...rates, p50, p99 })
         for (const [name, value] of figures) samples.add(side.name, name, value)
@@ -59,9 +60,14 @@ async function runCelery(plan: Plan): Promise<SuiteOutput> {
   return { sections: [sectionOf(samples)] }
 }
 
-async function runLoad(plan: Plan, python: string, side: Side, latencyTaskCount: number): Promise<Outcome> {
+async function runLoad(
+  plan: Plan,
+  python: string,
+  side: Side,
+  taskCounts: readonly number[],
+): Promise<Outcome> {
   await settleDisk()
-  const counts = [TASK_COUNT, latencyTaskCount].map((count) => String(Math.ceil(count * plan.scale)))
+  const counts = taskCounts.map((count) => String(Math.ceil(count * plan.scale)))
   const [outcome] = await runJson<Outcome>(
     python,
     [join(packageRoot, 'bench/load/celery-load.py'), ...counts],
