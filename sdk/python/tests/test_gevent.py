@@ -19,6 +19,8 @@ client = Millrace(sys.argv[2], request_timeout=60, check_timeout=60)
 if sys.argv[1] == "after":
     client.jobs.enqueue("mail", 0)
     monkey.patch_all()
+if sys.argv[1] == "without threads":
+    monkey.patch_all(thread=False, queue=False)
 import gevent
 
 
@@ -35,6 +37,7 @@ def use(number):
 
 
 gevent.joinall([gevent.spawn(use, number) for number in range(40)], raise_error=True)
+gevent.get_hub().threadpool.apply(client.jobs.enqueue, ("mail", 0))
 led = []
 client.locks.elect("leader", lambda _: led.append(sees_no_loop())).run()
 assert led == [True]
@@ -54,7 +57,8 @@ client.close()
 """
 
 
-@pytest.mark.parametrize("patched", ["before", "after"])
+@pytest.mark.parametrize("patched", ["before", "after", "without threads"])
 def test_greenlets_share_a_client_and_see_no_event_loop(server: Server, patched: str) -> None:
     source = Path(__file__).parents[1] / "src"
-    subprocess.run([sys.executable, "-c", PROGRAM, patched, server.url], cwd=source, check=True, timeout=120)
+    url = server.url.replace("127.0.0.1", "localhost")
+    subprocess.run([sys.executable, "-c", PROGRAM, patched, url], cwd=source, check=True, timeout=120)

@@ -119,9 +119,9 @@ def _find_workers(values: list[object], queues: str | None, options: Any, pool: 
             "found no task or worker: use @client.task, or assign jobs.worker() to a variable"
         )
     selected = set(queues.split(",")) if queues else known
-    if unknown := selected - known:
-        raise MillraceError(f"no task or worker has the queue {min(unknown)}: use {', '.join(sorted(known))}")
-    workers += task_workers([task for task in tasks if task.queue in selected], options, pool)
+    # A queue that only a worker in a variable declares gets no second worker.
+    if for_tasks := selected - (known - {task.queue for task in tasks}):
+        workers += task_workers(tasks, options, pool, for_tasks)
     return [worker for worker in workers if worker.queue in selected]
 
 

@@ -136,10 +136,9 @@ def _background_loop() -> asyncio.AbstractEventLoop:
     process = process_key()
     with _start_locks.setdefault(process, threading.Lock()):
         if process not in _loops:
-            loop = asyncio.SelectorEventLoop(_selector_of(os.getpid()))
-            loop.set_default_executor(_pools[process])
-            start_thread(partial(_run_forever, loop))
-            _loops[process] = loop
+            created: Future[asyncio.AbstractEventLoop] = Future()
+            start_thread(partial(_run_forever, created))
+            _loops[process] = created.result()
         return _loops[process]
 
 
@@ -156,7 +155,14 @@ def _selector_of(process: int) -> selectors.BaseSelector:
     return Selector()
 
 
-def _run_forever(loop: asyncio.AbstractEventLoop) -> None:
+def _run_forever(created: Future[asyncio.AbstractEventLoop]) -> None:
+    try:
+        # gevent's selector works only in the native thread that created it.
+        loop = asyncio.SelectorEventLoop(_selector_of(os.getpid()))
+    except OSError as error:
+        return created.set_exception(error)
+    loop.set_default_executor(_pools[process_key()])
+    created.set_result(loop)
     if (greenlet := sys.modules.get("greenlet")) and (own := greenlet.getcurrent()).parent:
         # gevent has made this thread a greenlet, but asyncio has one running loop for each native thread.
         # If other greenlets saw ours, Django would reject their queries.

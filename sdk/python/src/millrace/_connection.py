@@ -4,6 +4,7 @@ import io
 import re
 import socket
 import ssl
+import threading
 import time
 from collections.abc import Mapping
 from contextlib import suppress
@@ -44,27 +45,36 @@ class Connection:
         self._head += f"host: {address.netloc.decode()}\r\n"
         self._deadline = self._reusable_until = time.monotonic() + timeout
         host, is_secure = address.raw_host.decode(), address.scheme == "https"
-        peer = host, address.port or (443 if is_secure else 80)
-        if re.fullmatch(r"[\d.]+|.*:.*", host):
-            self.socket = socket.create_connection(peer, timeout)
-        else:
-            # A DNS query has no timeout, so it needs a thread. A second address gets half of the time.
-            connecting = start_thread(lambda: socket.create_connection(peer, timeout / 2), wait=timeout)
-            if not connecting.done():
-                raise TimeoutError("timed out")
-            self.socket = connecting.result()
+        port = address.port or (443 if is_secure else 80)
+        *others, last = _resolve(host, timeout)
+        for each in (*others, last):
+            try:
+                # An address that drops all packets must leave time for the next one.
+                self.socket = socket.create_connection(
+                    (each, port), self._remaining() / (1 if each == last else 2)
+                )
+                break
+            except OSError:
+                if each == last:
+                    raise
+        self._thread = threading.get_native_id() if is_green() else None
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if is_secure:
             self.socket = tls.wrap_socket(self.timed_socket(), server_hostname=host)
 
-    def timed_socket(self) -> socket.socket:
+    def _remaining(self) -> float:
         if (remaining := self._deadline - time.monotonic()) <= 0:
             raise TimeoutError("timed out")
-        self.socket.settimeout(remaining)
+        return remaining
+
+    def timed_socket(self) -> socket.socket:
+        self.socket.settimeout(self._remaining())
         return self.socket
 
     def is_reusable(self) -> bool:
         """Returns False if the server has closed the idle connection, or may close it soon."""
+        if self._thread and self._thread != threading.get_native_id():
+            return False  # gevent's sockets work only in the native thread that created them.
         try:
             self.socket.settimeout(0)
             self.socket.recv(1)
@@ -90,6 +100,21 @@ class Connection:
         return response
 
 
+def is_green() -> bool:
+    """Returns whether gevent has patched sockets."""
+    return socket.socket.__module__.startswith("gevent")
+
+
+def _resolve(host: str, timeout: float) -> list[str]:
+    """A DNS query has no timeout, so it runs in a thread."""
+    if re.fullmatch(r"[\d.]+|.*:.*", host):
+        return [host]
+    query = start_thread(lambda: socket.getaddrinfo(host, None, 0, socket.SOCK_STREAM), wait=timeout)
+    if not query.done():
+        raise TimeoutError(f"the DNS query for {host} timed out")
+    return [str(entry[4][0]) for entry in query.result()]
+
+
 class _Stream(io.RawIOBase):
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
@@ -112,7 +137,8 @@ def _read(stream: "io.BufferedReader[_Stream]") -> Response:
                 raise IncompleteRead(content, size - len(content))
             return Response(int(head[1]), headers, content)
     source: Any = SimpleNamespace(makefile=lambda _: stream)
-    response = HTTPResponse(source)
-    response.begin()
-    headers = {name.lower(): value for name, value in response.getheaders()}
-    return Response(response.status, headers | {"connection": "close" * response.will_close}, response.read())
+    with HTTPResponse(source) as response:
+        response.begin()
+        headers = {name.lower(): value for name, value in response.getheaders()}
+        headers["connection"] = "close" if response.will_close else "keep-alive"
+        return Response(response.status, headers, response.read())

@@ -3,7 +3,6 @@
 import asyncio
 import socket
 import ssl
-import sys
 import threading
 import time
 import uuid
@@ -11,13 +10,14 @@ from collections import defaultdict
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import AbstractAsyncContextManager, contextmanager, nullcontext, suppress
 from http.client import HTTPException
+from importlib import import_module
 from typing import Any, TypeVar
 
 import httpx
 
 from ._batcher import Batcher
 from ._bridge import block_on, start_thread
-from ._connection import IDLE_SECONDS_MAX, Connection, Request, Response
+from ._connection import IDLE_SECONDS_MAX, Connection, Request, Response, is_green
 from ._lease import Lease
 from .errors import MillraceError
 
@@ -56,8 +56,7 @@ class _BaseSession:
 class _BlockingLane:
     def __init__(self, size: int) -> None:
         # gevent can patch sockets but not threads. A native semaphore would then block its holders too.
-        is_green = socket.socket.__module__.startswith("gevent")
-        self._free = (sys.modules["gevent.lock"] if is_green else threading).Semaphore(size)
+        self._free = (import_module("gevent.lock") if is_green() else threading).Semaphore(size)
 
     async def __aenter__(self) -> None:
         self._free.acquire()

@@ -100,10 +100,14 @@ class Task(Generic[P, R]):
         ordering_key: Key | None = None,
         **options: Unpack[JobOptions],
     ) -> Self:
-        """Returns this task with options of `jobs.enqueue`, as in `task.options(delay=60).enqueue(7)`."""
+        """Returns this task with options of `jobs.enqueue`, as in `task.options(delay=60).enqueue(7)`.
+
+        With `queue`, a worker must run that queue, as with `millrace-worker -Q NAME`.
+        """
         check_names(options, JobOptions)
         task = copy.copy(self)
-        task.queue = self.queue if queue is None else queue
+        if queue not in (None, self.queue):
+            task.queue, task._schedules = str(queue), []
         # A time for this call replaces the task's delay, and the reverse.
         unscheduled: JobOptions = {"delay": 0, "run_at": None} if options.keys() & {"delay", "run_at"} else {}
         task._job_options = self._job_options | unscheduled | options
@@ -330,10 +334,8 @@ class TaskDeclarations:
         self._hooks.add(hook)
         return hook
 
-    def _tasks_of(self, queue: str) -> list[Task[..., Any]]:
-        if tasks := [task for task in declared_tasks if task._client is self and task.queue == queue]:
-            return tasks
-        raise InvalidRequestError(f"this client has no task in queue {queue}: import your tasks first")
+    def _tasks(self) -> list[Task[..., Any]]:
+        return [task for task in declared_tasks if task._client is self]
 
 
 def _schedule_problems(name: object, pattern: object, options: Mapping[str, object]) -> Iterator[str]:

@@ -113,8 +113,10 @@ class _Run:
     def __init__(self, job: RecordedJob, results: Callable[[], list[Any]], handler: _Handlers) -> None:
         work = handler.get(job.name or "") if isinstance(handler, Mapping) else handler
         self.hooks, self.is_async = Hooks(), inspect.iscoroutinefunction(work)
-        for task in () if work else (*declared_tasks, *backend_tasks()):
-            if (task.queue, task.name) == (job.queue, job.name):
+        tasks = [] if work else [*declared_tasks, *backend_tasks()]
+        # The last match wins, so a task of the job's own queue has precedence.
+        for task in sorted(tasks, key=lambda task: task.queue == job.queue):
+            if task.name == job.name:
                 work, self.hooks, self.is_async = task._run, task._client._hooks, task._is_async
         if work is None:
             raise AssertionError(
