@@ -8,7 +8,7 @@ import pytest
 from socket_server import Server
 
 PROGRAM = """
-import asyncio, os, sys
+import asyncio, os, signal, sys
 from gevent import monkey
 
 if sys.argv[1] == "before":
@@ -37,7 +37,6 @@ def use(number):
 
 
 gevent.joinall([gevent.spawn(use, number) for number in range(40)], raise_error=True)
-gevent.get_hub().threadpool.apply(client.jobs.enqueue, ("mail", 0))
 led = []
 client.locks.elect("leader", lambda _: led.append(sees_no_loop())).run()
 assert led == [True]
@@ -49,10 +48,12 @@ loop, fired = _background_loop(), []
 loop.call_soon_threadsafe(loop.call_later, 0.01, fired.append, 1)
 if (child := os.fork()) == 0:
     fired.clear()
+    signal.alarm(100)
     gevent.sleep(0.02)
     use(0)
     os._exit(len(fired))
 assert os.waitpid(child, 0)[1] == 0
+gevent.get_hub().threadpool.apply(client.jobs.enqueue, ("mail", 0))
 client.close()
 """
 

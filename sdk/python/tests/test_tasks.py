@@ -258,7 +258,9 @@ def test_a_delay_can_be_a_time_or_in_the_past(client: AsyncMillrace) -> None:
 
 
 @pytest.mark.parametrize("has_own_task", [False, True])
-async def test_a_call_can_choose_its_queue(client: AsyncMillrace, broker: FakeBroker, has_own_task: bool) -> None:
+async def test_a_call_can_choose_its_queue(
+    client: AsyncMillrace, broker: FakeBroker, has_own_task: bool
+) -> None:
     task = client.task(name="send", queue="mail")(lambda: "sent")
     task.schedule("daily", "@daily")
     if has_own_task:

@@ -4,7 +4,6 @@ import io
 import re
 import socket
 import ssl
-import threading
 import time
 from collections.abc import Mapping
 from contextlib import suppress
@@ -57,7 +56,6 @@ class Connection:
             except OSError:
                 if each == last:
                     raise
-        self._thread = threading.get_native_id() if is_green() else None
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if is_secure:
             self.socket = tls.wrap_socket(self.timed_socket(), server_hostname=host)
@@ -73,8 +71,6 @@ class Connection:
 
     def is_reusable(self) -> bool:
         """Returns False if the server has closed the idle connection, or may close it soon."""
-        if self._thread and self._thread != threading.get_native_id():
-            return False  # gevent's sockets work only in the native thread that created them.
         try:
             self.socket.settimeout(0)
             self.socket.recv(1)
@@ -98,11 +94,6 @@ class Connection:
         is_last = unsent or "close" in response.headers.get("connection", "").lower()
         self._reusable_until = 0 if is_last else time.monotonic() + IDLE_SECONDS_MAX
         return response
-
-
-def is_green() -> bool:
-    """Returns whether gevent has patched sockets."""
-    return socket.socket.__module__.startswith("gevent")
 
 
 def _resolve(host: str, timeout: float) -> list[str]:

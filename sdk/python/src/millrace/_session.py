@@ -17,7 +17,7 @@ import httpx
 
 from ._batcher import Batcher
 from ._bridge import block_on, start_thread
-from ._connection import IDLE_SECONDS_MAX, Connection, Request, Response, is_green
+from ._connection import IDLE_SECONDS_MAX, Connection, Request, Response
 from ._lease import Lease
 from .errors import MillraceError
 
@@ -53,10 +53,15 @@ class _BaseSession:
             self._slots.append((slot, sequence + 1))
 
 
+def _is_green() -> bool:
+    """Returns whether gevent has patched sockets."""
+    return socket.socket.__module__.startswith("gevent")
+
+
 class _BlockingLane:
     def __init__(self, size: int) -> None:
         # gevent can patch sockets but not threads. A native semaphore would then block its holders too.
-        self._free = (import_module("gevent.lock") if is_green() else threading).Semaphore(size)
+        self._free = (import_module("gevent.lock") if _is_green() else threading).Semaphore(size)
 
     async def __aenter__(self) -> None:
         self._free.acquire()
@@ -75,6 +80,7 @@ class BlockingSession(_BaseSession):
         """The calls in flight that could have been batched."""
         self._busy: set[Connection] = set()
         self._is_closed = False
+        self._green_thread = threading.get_native_id() if _is_green() else None
 
     def spawn(self, coroutine: Coroutine[Any, Any, object]) -> None:
         start_thread(lambda: block_on(coroutine))
@@ -82,7 +88,9 @@ class BlockingSession(_BaseSession):
     async def send(self, url: str, request: Request, timeout: float) -> Response:
         """Like `Session.send`, and with the same errors."""
         deadline = time.monotonic() + timeout
-        idle = self._idle.setdefault(url, [])
+        # gevent's sockets work only in the native thread that created them, so other threads keep none.
+        may_reuse = self._green_thread is None or self._green_thread == threading.get_native_id()
+        idle = self._idle.setdefault(url, []) if may_reuse else []
         try:
             connection = _reuse(idle) or Connection(url, self._tls, timeout / 2)
         except OSError as error:
@@ -92,7 +100,7 @@ class BlockingSession(_BaseSession):
             self._busy.add(connection)
             if not self._is_closed:
                 response = connection.exchange(request, deadline)
-                is_kept = len(idle) < IDLE_CONNECTIONS_MAX and not self._is_closed
+                is_kept = may_reuse and len(idle) < IDLE_CONNECTIONS_MAX and not self._is_closed
                 return response
         except (OSError, HTTPException) as error:
             if isinstance(error, TimeoutError):

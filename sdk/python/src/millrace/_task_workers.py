@@ -34,7 +34,7 @@ def task_workers(
     schedules: dict[object, object] = {}
     namesakes: dict[tuple[object, str], list[AnyTask]] = defaultdict(list)
     for task in tasks:
-        cluster = task._client._transport.identity
+        cluster: object = task._client._transport.identity
         namesakes[cluster, task.name].append(task)
         if selected and task.queue not in selected:
             continue
