@@ -150,6 +150,17 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
     expect((await run(PYTHON, ['-m', 'sms'], options)).stdout).toBe("{'sms'} set()\n")
   })
 
+  it('runs a task in a queue that only its call and the worker name', async ({ onTestFinished }) => {
+    const broker = await startHttpBroker()
+    onTestFinished(broker.kill)
+    const options = { directory: testDirectory(), environment: { MILLRACE_URL: broker.url } }
+    writeFileSync(join(options.directory, 'sms.py'), SEND_TASK)
+    const worker = new Child(PYTHON, ['-m', 'millrace', 'sms', '-Q', 'urgent'], options)
+    onTestFinished(() => void worker.process.kill('SIGKILL'))
+    const program = 'import sms; print(sms.send.options(queue="urgent").enqueue().result(30))'
+    expect((await run(PYTHON, ['-c', program], options)).stdout).toBe('sms\n')
+  })
+
   it('runs the project of its Django guide', async ({ onTestFinished }) => {
     const broker = await startHttpBroker()
     onTestFinished(broker.kill)
