@@ -21,16 +21,19 @@ const PACKAGES = [
   'SQLAlchemy==2.1.10',
 ]
 /** Without this bound, a broken environment would fail every test on both sides, and show no difference. */
-const PASSED_ON_REDIS_MIN = 385
+const PASSED_ON_REDIS_MIN = 388
 /** Some tests allow a fixed second for dozens of tasks. This many may run again, when the machine is idle. */
 const REPEATED_MAX = 5
 /** This file takes as long as all others together, so it runs beside them. */
 const LONGEST_FILE = 'test_canvas.py'
 const AZURE_FILE = 'test_backend.py'
+const REDIS_ONLY = "it tests a pending BRPOP in Kombu's Redis transport, and skips every other broker"
 
 /** The tests that pass on Redis but not on Millrace, with the reason. The Celery guide explains each. */
 const DIFFERENCES: Readonly<Record<string, string>> = {
   'test_inspect.py::test_Inspect::test_scheduled': 'a task with an ETA waits in the broker, not in a worker',
+  'test_connection_recovery.py::test_reconnect_cleanup_is_bounded': REDIS_ONLY,
+  'test_connection_recovery.py::test_cold_shutdown_teardown_is_bounded': REDIS_ONLY,
 }
 
 interface Servers {

@@ -2,6 +2,9 @@
 
 import pytest
 
+# One test connects to the broker from an application that has none. This registers the URL's scheme.
+import millrace.celery  # noqa: F401
+
 broker_transport = "millrace.celery:Transport"
 
 
