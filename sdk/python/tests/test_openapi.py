@@ -59,6 +59,8 @@ CONVERTED_FIELDS = {
     models.LimitCheck: {"headers"},
     LeasedJob: {"_runtime", "depends_on"},
 }
+# Only the Kombu transport reads these, for a message's `delivery_info`.
+CELERY_FIELDS = {LeasedJob: {"redelivered"}}
 
 # The tests of workers and locks validate the requests of these methods.
 SCOPED_METHODS = {"worker", "acquire", "try_acquire", "elect"}
@@ -101,7 +103,7 @@ def compare_fields(model: Any, schema: Any) -> None:
         elsewhere = READ_ONLY_FIELDS
     else:
         elsewhere = set(get_type_hints(fields.pop("settings"))) if "settings" in fields else set()
-    assert properties.keys() - fields.keys() - elsewhere == set()
+    assert properties.keys() - fields.keys() - elsewhere == CELERY_FIELDS.get(model, set())
     for name in fields.keys() - converted:
         compare(fields[name], resolve(properties[name]))
         assert is_typeddict(model) or name in required or NoneType in get_args(fields[name]), name
