@@ -229,6 +229,14 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
     )
     await run(PYTHON, ['-c', 'import tasks; tasks.greet.delay("Ann")'], options)
     await worker.waitFor('stderr', /Hello, Ann/)
+
+    const guide = readFileSync(join(packageRoot, 'docs/guides/celery.md'), 'utf8')
+    const [save] = /^millrace schedule set [^`]*/m.exec(guide)!
+    await run('sh', ['-ec', `./${save}./millrace schedule trigger greeting`], {
+      directory: packageRoot,
+      environment: { MILLRACE_URL: url },
+    })
+    await worker.waitFor('stderr', /Hello, Bob/)
   })
 
   describePythonWorker(PYTHON)

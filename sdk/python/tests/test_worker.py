@@ -154,7 +154,7 @@ async def test_a_job_that_no_worker_knows_is_logged_once(client: AsyncMillrace, 
     }
     async with client.jobs.worker("mail", {"old": lambda _: asyncio.sleep(0)}, on_error=errors.append):
         await asyncio.sleep(60)
-    assert [error.detail[:16] for error in errors] == ["jobs named 'new'"]
+    assert ["the jobs named 'new'" in error.detail for error in errors] == [True]
 
 
 async def test_a_handler_inherits_no_context_variables(client: AsyncMillrace, broker: FakeBroker) -> None:

@@ -253,8 +253,8 @@ class AsyncWorker(AsyncRunner):
                     if each["handler"] == "missing" and each["counts"]["waiting"]
                 }
                 for name in sorted(unknown - logged - self._handler.keys()):
-                    problem = f"jobs named {name!r} are waiting in queue {self.queue}, but no worker knows it"
-                    self._report_error(MillraceError(f"{problem}: deploy its handler, or cancel the jobs"))
+                    problem = f"no worker has a handler for the jobs named {name!r} in queue {self.queue}"
+                    self._report_error(MillraceError(f"{problem}: deploy one, or cancel the jobs"))
                 logged = unknown
 
     async def _report_jobs(self) -> None:
