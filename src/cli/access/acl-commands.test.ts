@@ -69,6 +69,7 @@ describe('millrace acl', () => {
     ['acl add alice --allow read', 'specify a resource'],
     ['acl add alice --topic orders', 'specify the operations with --allow or --deny'],
     ['acl add alice --topic orders --allow fly', "unknown operation 'fly'"],
+    ['acl add alice --topic orders --deny write --deny delete', 'pass this flag once'],
   ])('rejects "%s" as a usage error', async (args, text) => {
     const { exitCode, notes } = await cli(args)
     expect(exitCode).toBe(2)

@@ -172,8 +172,15 @@ export function parseResourcePatterns(options: ResourceOptions): readonly Resour
   })
 }
 
-/** Parses a comma-separated list of ACL operations. Throws `InvalidArgumentError` for an unknown name. */
-export function parseOperations(text: string): readonly AclOperation[] {
+/**
+ * Parses a comma-separated list of ACL operations. Throws `InvalidArgumentError` for an unknown name, and for a
+ * repeated flag, which would silently replace the `previous` operations.
+ */
+export function parseOperations(text: string, previous?: readonly AclOperation[]): readonly AclOperation[] {
+  if (previous)
+    throw new InvalidArgumentError(
+      'pass this flag once, with commas; it applies to all resources of the command.',
+    )
   const validNames: readonly string[] = ['all', ...OPERATIONS]
   return text.split(',').map((name) => {
     if (!validNames.includes(name))
