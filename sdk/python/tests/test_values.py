@@ -79,6 +79,13 @@ class Level(IntEnum):
 class Markup(str): ...
 
 
+class Form(dict[str, Any]):
+    """Like Django's `QueryDict`, stores a list for each key, and shows only its last item."""
+
+    def items(self) -> Any:
+        return [(key, values[-1]) for key, values in super().items()]
+
+
 class Point(NamedTuple):
     x: Decimal
 
@@ -140,6 +147,9 @@ UNCHANGED = [
     (int, True),
     (int | bool, True),
     (Literal["a", 1], 1),
+    (Literal["a", Colour.RED], Colour.RED),
+    (tuple[int] | tuple[int, UUID], (1, ID)),
+    (list[UUID] | list[str], [ID]),
     (NO_HINT, {"a": [2**80, 1.0, False, None]}),
     (tuple[int, UUID], (1, ID)),
     (frozenset[tuple[int, ...]], frozenset([(1,)])),
@@ -173,6 +183,10 @@ CHANGED = [
     (Charge, {"amount": "1", "reason": ""}),
     (Charge | dict[str, str], {"amount": "1"}),
     (Decimal | str, Decimal(1)),
+    (list[UUID] | list[str], [str(ID)]),
+    (list[UUID] | list[Any], [str(ID)]),
+    (dict[str, Decimal] | dict[str, str], {"postcode": "10115"}),
+    (dict[str, Any], Form(tags=["a", "b"])),
     (int | Level, Level.HIGH),
     (list[int] | tuple[int], (1,)),
     (date, datetime(2027, 1, 1)),

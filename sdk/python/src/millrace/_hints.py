@@ -49,13 +49,14 @@ def hints_of(owner: Any) -> dict[str, Any]:
 
 
 def _members(hint: Any) -> list[Any]:
-    """Returns the alternatives of a hint, without unions, `NewType` and `type` aliases."""
+    """Returns the alternatives of a hint or a tuple of hints, without unions, `NewType` and aliases."""
     if type(hint) is type:
         return [hint]
+    if type(hint) is tuple:
+        return [member for each in hint for member in _members(each)]
     if inner := getattr(hint, "__supertype__", None) or getattr(hint, "__value__", None):
         return _members(inner)
-    is_union = get_origin(hint) in (Union, UnionType)
-    return [member for each in get_args(hint) for member in _members(each)] if is_union else [hint]
+    return _members(get_args(hint)) if get_origin(hint) in (Union, UnionType) else [hint]
 
 
 def from_json(hint: Any, value: Any) -> Any:
@@ -66,8 +67,10 @@ def from_json(hint: Any, value: Any) -> Any:
     if others:
         return _from_union([hint, *others], value)
     kind, arguments = get_origin(hint) or hint, get_args(hint)
-    if kind is Literal and value not in arguments:
-        raise ValueError(f"expected one of {arguments}")
+    if kind is Literal:
+        value = next((each for each in arguments if isinstance(each, Enum) and each.value == value), value)
+        if value not in arguments:
+            raise ValueError(f"expected one of {arguments}")
     if kind is UUID:
         return UUID(_expect(str, value))
     if kind in (datetime, date, time):
@@ -138,7 +141,7 @@ def check_same(hint: Any, sent: Any, received: Any, where: str, allows_plain: bo
     declared = [each for each in members if isinstance(received, _class_of(each))]
     fitting = [each for each in members if isinstance(sent, _class_of(each))]
     parts, received_parts = _parts(sent), _parts(received)
-    if declared and not fitting and type(sent) in (str, int, float, dict):
+    if declared and not fitting and Any not in members and type(sent) in (str, int, float, dict):
         # The caller passed the JSON form, such as a string for a UUID. A dataclass must have every key.
         if not (parts and is_dataclass(received)):
             return
@@ -157,8 +160,8 @@ def check_same(hint: Any, sent: Any, received: Any, where: str, allows_plain: bo
         raise ValueError(f"{where} would arrive with different keys")
     else:
         for key, part in parts.items():
-            part_hint = _hint_of_part(declared[0] if declared else type(received), key)
-            check_same(part_hint, part, received_parts[key], f"{where}[{key!r}]", allows_plain)
+            hints = tuple(_hint_of_part(each, key) for each in declared or [type(received)])
+            check_same(hints, part, received_parts[key], f"{where}[{key!r}]", allows_plain)
 
 
 def _may_replace(sent: object, received: object, declared: list[Any], fitting: list[Any]) -> bool:
@@ -188,7 +191,8 @@ def _class_of(hint: Any) -> type:
 
 def _parts(value: Any) -> abc.Mapping[Any, Any] | None:
     if isinstance(value, dict):
-        return value
+        # A subclass such as Django's QueryDict stores more values than `items` and its JSON show.
+        return {key: dict.get(value, key) for key in value}
     if isinstance(value, list | tuple | set | frozenset):
         return dict(enumerate(value))
     if hasattr(value, "model_dump"):
@@ -202,7 +206,7 @@ def _hint_of_part(hint: Any, key: Any) -> Any:
     if kind in (dict, abc.Mapping):
         return arguments[-1] if arguments else Any
     if kind in _COLLECTIONS:
-        return arguments[key if kind is tuple and ... not in arguments else 0] if arguments else Any
+        return dict(enumerate(arguments)).get(key if kind is tuple and ... not in arguments else 0, Any)
     if hasattr(kind, "model_fields"):
         return getattr(kind.model_fields.get(key), "annotation", Any)
     return hints_of(kind).get(kind._fields[key] if hasattr(kind, "_fields") else key, Any)

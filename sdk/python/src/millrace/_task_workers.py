@@ -72,11 +72,6 @@ def _worker(tasks: list[AnyTask], options: WorkerOptions, pool: Pool) -> AsyncWo
 
 
 def _handler(task: AnyTask, pool: Pool) -> AsyncHandler:
-    try:
-        _ = task._hints
-    except NameError as error:
-        detail = f"cannot resolve the type hints of task {task.name}: {error}: import the type at runtime"
-        raise InvalidRequestError(detail) from error
     hooks = task._client._hooks
 
     def run_blocking(job: LeasedJob) -> object:
