@@ -66,6 +66,17 @@ function testChildren(): void {
     context.expect(job.attempts).toMatchObject([{ outcome: 'completed' }])
   })
 
+  it('runs the next job after an asyncio task has called sys.exit', async (context) => {
+    const { enqueue, ended } = await start(context)
+    const ids = [
+      await enqueue('exit_in_subtask', {}, ONE_ATTEMPT),
+      await enqueue('identify', {}, ONE_ATTEMPT),
+    ]
+    context
+      .expect(await Promise.all(ids.map(ended)))
+      .toMatchObject([{ error_type: 'SystemExit' }, { state: 'completed' }])
+  })
+
   it('fails only the job whose process crashes, and finishes the others on SIGTERM', async (context) => {
     const { worker, enqueue, ended, run, touch } = await start(context, '-c', '2')
     const bystander = await enqueue('wait_for_file')
@@ -103,6 +114,14 @@ function testChildren(): void {
     context.expect(await worker.exited).toMatchObject({
       code: 1,
       stderr: context.expect.stringContaining('failed to start a child process: it exited with status 3'),
+    })
+  })
+
+  it('exits with an error if its children hang at import', async (context) => {
+    const { worker } = await start(context, 'stuck')
+    context.expect(await worker.exited).toMatchObject({
+      code: 1,
+      stderr: context.expect.stringContaining('it did not finish its imports within 0.2 s'),
     })
   })
 }

@@ -112,6 +112,14 @@ def crash(name):
 
 
 @task
+async def exit_in_subtask():
+    async def leave():
+        sys.exit(1)
+
+    await asyncio.gather(leave())
+
+
+@task
 def wait_for_file():
     announce(f"waiting {os.getpid()}")
     while not Path("go").exists():

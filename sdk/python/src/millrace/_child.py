@@ -13,6 +13,7 @@ import socket
 import subprocess
 import sys
 import threading
+from contextlib import suppress
 from contextvars import copy_context
 from time import sleep
 
@@ -73,8 +74,13 @@ class ChildPool(Pool):
         """Returns when the parent has retired this process."""
 
         def run_loop() -> None:
+            loop = asyncio.new_event_loop()
+            obeying = loop.create_task(self._obey())
             try:
-                asyncio.run(self._obey())
+                while not obeying.done():
+                    # asyncio stops the loop if a task raises one of these, which would fail the next job.
+                    with suppress(SystemExit, KeyboardInterrupt):
+                        loop.run_until_complete(obeying)
             finally:
                 main_thread.give_back()
 

@@ -29,6 +29,7 @@ SOCKET_VARIABLE = "MILLRACE_PARENT_SOCKET"
 # The time that a process gets for its exit hooks, in which error trackers send their events.
 EXIT_SECONDS = 5
 START_FAILURES_MAX = 3
+START_SECONDS_MAX = 300
 # A task whose lease is lost is killed after this part of the lease, before the broker can expire it.
 KILL_FRACTION = 0.1
 
@@ -204,7 +205,10 @@ class ProcessPool(Pool):
         if self._is_stopping:
             child.retire(0)
         listener = asyncio.create_task(self._listen(child, reader))
+        loop = asyncio.get_running_loop()
+        start_timer = loop.call_later(START_SECONDS_MAX, lambda: None if child.is_ready else child.kill())
         await process.wait()
+        start_timer.cancel()
         child.kill()
         # The last messages may be unread. A process that has left the group can keep the socket open.
         await asyncio.wait([listener], timeout=0.1)
@@ -218,7 +222,8 @@ class ProcessPool(Pool):
             child.finish(None if attempt.lease.reason else attempt.failure(crash))
         await asyncio.to_thread(_reap_group, process.pid)
         if not (child.is_ready or self._is_stopping):
-            raise MillraceError(f"it {child.fate}")
+            late = f"did not finish its imports within {START_SECONDS_MAX} s"
+            raise MillraceError(f"it {late if loop.time() >= start_timer.when() else child.fate}")
 
     async def _listen(self, child: _Child, reader: asyncio.StreamReader) -> None:
         async for message in messages(reader):
