@@ -70,7 +70,7 @@ export class QueueMonitor {
     if (job.stage !== 'waiting' || stored.isPaused || idleMs < OBSTACLE_MS) return undefined
     const [name, lists] = [text ?? '', [...this.#handlersOf(queue)]]
     if (lists.some((list) => !list || list.names.has(name))) return undefined
-    const cause = lists.length === 0 ? 'has no workers' : `has no worker with a handler for "${name}"`
+    const cause = lists.length === 0 ? 'has no free workers' : `has no worker with a handler for "${name}"`
     return { name, reason: `job ${jobIdOf(job)} cannot start, because queue ${stored.name} ${cause}` }
   }
 

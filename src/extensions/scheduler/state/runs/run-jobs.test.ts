@@ -103,7 +103,7 @@ describe('a job that no worker can run', () => {
   const startWorker = (...names: string[]) => fixture.submit(takeCommand({ names, waitMs: 60 * MINUTE }))
 
   it.each([
-    ['has no workers', () => {}],
+    ['has no free workers', () => {}],
     ['has no worker with a handler for "old"', () => startWorker('other')],
   ])('blocks its schedule while its queue %s', (cause, start) => {
     save({ target: { queue, name: 'old' } })
