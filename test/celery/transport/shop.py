@@ -30,6 +30,10 @@ def create_app(settings):
     def explode():
         raise ValueError("out of tea")
 
+    @app.task(shared=False, name="leave")
+    def leave():
+        raise SystemExit(3)
+
     @app.task(shared=False, name="flaky", bind=True)
     def flaky(self, countdown):
         if self.request.retries < 2:

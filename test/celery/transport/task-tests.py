@@ -79,6 +79,19 @@ def test_a_task_with_an_eta_waits_in_the_broker_and_revoke_cancels_it_without_a_
     eventually(lambda: shop.states()[5:] == ["cancelled", "delayed"])
     retrying.revoke()
     assert shop.states()[5:] == ["cancelled", "cancelled"]
+    for _ in range(2):
+        shop.send("flaky", DAY, task_id=f"twin of {shop.prefix}")
+    eventually(lambda: sorted(shop.states()[7:]) == ["cancelled", "cancelled", "delayed", "delayed"])
+
+
+def test_an_eta_without_a_time_zone_is_in_utc_and_protocol_1_makes_jobs(shop):
+    moment = (datetime.now(timezone.utc) + timedelta(days=1)).replace(microsecond=0)
+    for eta in (moment.replace(tzinfo=None), str(moment), datetime(1960, 1, 1)):
+        shop.send("echo", eta=eta)
+    assert [job.due_at for job in shop.jobs()[:2]] == [moment, moment]
+    shop.configure(task_protocol=1, task_default_delivery_mode=1)
+    shop.send("echo")
+    assert shop.states() == ["delayed", "delayed", "waiting", "waiting"]
 
 
 def test_a_killed_worker_loses_only_the_task_that_it_has_acknowledged(shop):

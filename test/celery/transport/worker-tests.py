@@ -5,6 +5,7 @@ import os
 import signal
 import socket
 import subprocess
+import sys
 from contextlib import suppress
 from urllib.request import urlopen
 
@@ -43,7 +44,28 @@ def test_a_warm_shutdown_finishes_the_running_task_and_returns_the_others(shop):
     assert not os.path.exists(f"/proc/{relay}")
 
 
-@pytest.mark.skipif(CONFIG["pool"] == "gevent", reason="its pool takes the next task before a slot is free")
+def test_a_prefetched_task_does_not_start_while_the_state_of_its_lease_is_unknown(shop):
+    running = shop.hold("running")
+    shop.hold("prefetched", is_held=False)
+    worker = shop.worker("--queues", "celery")
+    eventually(lambda: shop.starts() == ["running"] and shop.states() == ["running"] * 2)
+    os.kill(relay_of(worker), signal.SIGSTOP)
+    eventually(lambda: shop.states()[1] == "waiting")
+
+    shop.let_go()
+
+    running.get(60)
+    eventually(lambda: shop.app.control.inspect(limit=1).reserved() == {"worker0@test": []})
+    eventually(lambda: shop.app.control.inspect(limit=1).active() == {"worker0@test": []})
+    assert shop.starts() == ["running"]
+
+
+def test_a_task_that_exits_fails_its_job(shop):
+    shop.send("leave")
+    shop.worker()
+    eventually(lambda: shop.states() == ["failed"])
+
+
 def test_a_prefetched_task_does_not_start_after_its_job_was_cancelled_or_lost(shop):
     shop.configure(worker_prefetch_multiplier=3)
     shop.hold("running", "hold_late")
@@ -74,6 +96,13 @@ def test_a_worker_goes_on_after_its_relay_was_killed_or_its_queue_deleted(shop):
     assert shop.send("echo", 2).get(60) == 2
     shop.client.queues.delete(shop.prefix + "celery")
     assert shop.send("echo", 3).get(60) == 3
+
+
+@pytest.mark.skipif(sys.version_info < (3, 11), reason="PYTHONSAFEPATH is new in Python 3.11")
+def test_a_file_in_the_working_directory_does_not_hide_a_standard_module(shop):
+    (shop.directory / "email.py").touch()
+    shop.celery("--workdir", str(shop.directory), "worker", "--pool", CONFIG["pool"], "--without-mingle")
+    assert shop.send("echo", 1).get(60) == 1
 
 
 def test_remote_control_and_broadcasts(shop):
@@ -114,8 +143,9 @@ def test_time_limits_termination_and_lost_children(shop):
     ]
 
 
-def test_the_rpc_result_backend(shop):
-    shop.configure(result_backend="rpc://")
+@pytest.mark.parametrize("is_persistent", [False, True])
+def test_the_rpc_result_backend(shop, is_persistent):
+    shop.configure(result_backend="rpc://", result_persistent=is_persistent)
     polled, awaited = shop.send("echo", 1), shop.send("echo", 2)
     shop.worker()
     eventually(polled.ready)

@@ -16,6 +16,7 @@ The relay sends:
 
 - `{"tag": T, "queue": Q, "job": {...}}`: a leased job.
 - `{"tag": T, "withdraw": "lost" | "cancelled"}`: do not start this job.
+- `{"safe_until": S}`: until this time on the monotonic clock, the other jobs may start.
 - `{"warning": TEXT}`, or `{"error": [CLASS, DETAIL, STATUS, TYPE]}` if the worker must stop.
 """
 
@@ -79,6 +80,8 @@ class _Relay(AsyncRunner):
         self._tags = count()
         self._leases: dict[int, _Lease] = {}
         self._by_queue: dict[str, dict[_Lease, None]] = {}
+        """The queues that have a report loop. An idle queue has none, which every event would wake."""
+        self._known_queues: set[str] = set()
         self._consumed: list[str] = []
         self._prefetch = 0
         self._unacknowledged = 0
@@ -87,7 +90,7 @@ class _Relay(AsyncRunner):
         self._turn = asyncio.Lock()
         self._failing: set[str] = set()
         self._is_closed = False
-        self._loops: list[asyncio.Task[None]] = []
+        self._loops: set[asyncio.Task[None]] = set()
 
     async def _run(self) -> None:
         commands = asyncio.create_task(self._read_commands())
@@ -101,10 +104,14 @@ class _Relay(AsyncRunner):
             return not self._leases and not self._takes
 
         while not has_ended():
-            await self._within(self._duration * RETRY_FRACTION, has_ended)
+            oldest = now = time.monotonic()
             for lease in self._leases.values():
-                if time.monotonic() > lease.renewed_at + self._duration * LOST_FRACTION:
+                if now > lease.renewed_at + self._duration * LOST_FRACTION:
                     self._withdraw(lease, "lost")
+                else:
+                    oldest = min(oldest, lease.renewed_at)
+            self._write(safe_until=oldest + self._duration * LOST_FRACTION)
+            await self._within(self._duration * RETRY_FRACTION, has_ended)
         # The worker's jobs need not wait for their leases to expire. Its acknowledgements must arrive first.
         self._consumed = []
         await self._within(FLUSH_SECONDS, lambda: not any(lease.report for lease in self._leases.values()))
@@ -126,10 +133,9 @@ class _Relay(AsyncRunner):
             self._is_closed = True
         elif "queues" in command:
             self._consumed, self._prefetch = command["queues"], command["prefetch"] or _BATCH_JOBS_MAX
-            for queue in {*self._consumed} - self._by_queue.keys():
-                self._by_queue[queue] = {}
+            for queue in {*self._consumed} - self._known_queues:
+                self._known_queues.add(queue)
                 self._start_loop(self._take_jobs(queue))
-                self._start_loop(self._report_jobs(queue))
         elif lease := self._leases.get(command["tag"]):
             lease.report = command.get("report", {"action": "renew", "at_most_once": True})
             self._acknowledge(lease)
@@ -173,6 +179,9 @@ class _Relay(AsyncRunner):
         finally:
             self._takes -= 1
         for job in response["jobs"]:
+            if queue not in self._by_queue:
+                self._by_queue[queue] = {}
+                self._start_loop(self._report_jobs(queue))
             lease = _Lease(next(self._tags), job["id"], job["token"], sent_at)
             self._leases[lease.tag], self._by_queue[queue][lease] = lease, None
             self._unacknowledged += 1
@@ -204,7 +213,7 @@ class _Relay(AsyncRunner):
                     break
             return {"reports": reports}
 
-        while True:
+        while leases:
             await self._within(self._duration * RETRY_FRACTION, due)
             if not due():
                 continue
@@ -213,6 +222,7 @@ class _Relay(AsyncRunner):
                 self._apply_status(queue, lease, report, result["status"], sent_at)
             self._notify()
             await asyncio.sleep(sent_at + _LINGER_SECONDS - time.monotonic())
+        del self._by_queue[queue]
 
     def _apply_status(
         self, queue: str, lease: _Lease, report: JsonObject | None, status: str, sent_at: float
@@ -266,7 +276,8 @@ class _Relay(AsyncRunner):
                 known = error if isinstance(error, MillraceError) else MillraceError(repr(error))
                 self._write(error=[type(known).__name__, known.detail, known.status, known.type])
 
-        self._loops.append(asyncio.create_task(run()))
+        self._loops.add(task := asyncio.create_task(run()))
+        task.add_done_callback(self._loops.discard)
 
     def _write(self, **event: object) -> None:
         if not self._writer.is_closing():

@@ -52,9 +52,12 @@ class Broker:
         except QueueNotFoundError:
             block_on(AsyncQueues(self._transport)._create_if_missing(queue))
             response = self.call("POST", target, job)
-        # Celery runs both of two tasks that have the same ID.
-        if response["duplicate"] and not job["debounce"]:
-            self.enqueue(queue, {name: value for name, value in job.items() if name != "deduplication_id"})
+        if response["duplicate"]:
+            # Celery runs every task with the same ID, such as a retry. Debouncing takes the ID from a job
+            # that has started, but would replace one that has not.
+            plain = {name: value for name, value in job.items() if name != "deduplication_id"}
+            is_taken = self._not_started(queue, job["deduplication_id"])
+            self.call("POST", target, plain if is_taken else {**job, "debounce": True})
 
     def status(self, queue: str) -> tuple[int, int] | None:
         """Returns the number of waiting jobs and of workers, or None if the queue does not exist."""
@@ -86,12 +89,14 @@ class Broker:
                 logger.warning("revoke skipped the jobs in queue %s: %s", queue, error)
 
     def _cancel(self, queue: str, task_id: str) -> Iterator[JsonObject]:
-        target = path("/v1/queues/{}/jobs", queue, deduplication_id=deduplication_id(task_id))
-        for job in self.call("GET", target)["jobs"]:
-            if job["state"] in _NOT_STARTED:
-                with suppress(ConflictError):
-                    self.call("POST", path("/v1/queues/{}/jobs/{}/cancel", queue, job["id"]))
-                    yield kombu_json.loads(kombu_json.dumps(job["payload"]))
+        for job in self._not_started(queue, deduplication_id(task_id)):
+            with suppress(ConflictError):
+                self.call("POST", path("/v1/queues/{}/jobs/{}/cancel", queue, job["id"]))
+                yield kombu_json.loads(kombu_json.dumps(job["payload"]))
+
+    def _not_started(self, queue: str, key: str) -> list[JsonObject]:
+        jobs = self.call("GET", path("/v1/queues/{}/jobs", queue, deduplication_id=key))["jobs"]
+        return [job for job in jobs if job["state"] in _NOT_STARTED]
 
     def _queues_with_backlog(self) -> Iterator[str]:
         cursor = None

@@ -78,7 +78,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
             for queue in self.connection.app.amqp.queues.values():
                 maybe_declare(queue(self), self)
         kind = self.typeof(exchange).type
-        if kind == "fanout" or (not is_task and message["properties"].get("delivery_mode") == _TRANSIENT):
+        if kind == "fanout" or not (is_task or self._needs_job(message["properties"], exchange, routing_key)):
             self._broker.append(TOPICS[kind], message)
             if exchange.endswith(".pidbox") and kind == "fanout":
                 self._apply_command(self.Message(message, channel=self))
@@ -96,6 +96,17 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         job = job_of(message, self._get_message_priority(message, self.connection.reverses_priorities))
         for queue in queues:
             self._broker.enqueue(self._broker.job_queue(queue), job)
+
+    def _needs_job(self, properties: JsonObject, exchange: str, routing_key: str) -> bool:
+        """Returns False for an event or a reply. A task of protocol 1 has no headers, but has `reply_to`."""
+        if "reply_to" in properties or any(
+            map(self.connection.is_durable.get, self._lookup(exchange, routing_key))
+        ):
+            return True
+        # With `result_persistent`, the `rpc://` backend sends persistent messages to a transient queue.
+        return properties.get("delivery_mode") != _TRANSIENT and bool(
+            exchange or "correlation_id" not in properties
+        )
 
     def _wrap(self, message: JsonObject, exchange: str, routing_key: str) -> None:
         """Keeps a body as text if it is text, so that the console can show and search the arguments."""

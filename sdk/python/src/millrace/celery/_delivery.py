@@ -9,7 +9,7 @@ from collections.abc import Callable
 from functools import cache
 from typing import Any
 
-from billiard.einfo import ExceptionWithTraceback
+from billiard.einfo import ExceptionInfo, ExceptionWithTraceback
 from celery import signals
 from celery.exceptions import Ignore, Retry, TaskRevokedError, TimeLimitExceeded
 from celery.worker import state
@@ -46,7 +46,13 @@ def _completed(task_state: str, **details: object) -> JsonObject:
 class Delivery:
     """A leased job in the worker. It ends when Celery has acknowledged it and its outcome is known."""
 
-    def __init__(self, queue: str, message: Any, send: Callable[[JsonObject | None], None]) -> None:
+    def __init__(
+        self,
+        queue: str,
+        message: Any,
+        send: Callable[[JsonObject | None], None],
+        may_start: Callable[[], bool],
+    ) -> None:
         """`send` takes the job's last report, or None for an acknowledgement that precedes it."""
         self.queue = queue
         self.message = message
@@ -57,7 +63,7 @@ class Delivery:
         self.is_started = False
         self.is_ended = False
         self.is_cancelled = False
-        self._send = send
+        self._send, self._may_start = send, may_start
         self._lock = threading.RLock()
         self._is_acknowledged = False
         self._outcome: JsonObject | None = None
@@ -90,6 +96,8 @@ class Delivery:
 
     def dispatch(self) -> bool:
         """Prevents a withdrawal. Returns False if there has been one."""
+        if not self._may_start():
+            self.withdraw()
         with self._lock:
             self.is_dispatched = self.is_dispatched or not self.is_ended
             return self.is_dispatched
@@ -119,11 +127,11 @@ def _tracking(base: Any) -> type:
     class Request(base):  # type: ignore[misc]
         __slots__ = ()
 
-        def execute_using_pool(self, pool: object, **kwargs: object) -> object:
+        def execute_using_pool(self, pool: Any, **kwargs: object) -> object:
             if self.message.delivery.is_cancelled:
                 self._announce_revoked("revoked", False, None, False)
-            # The thread pool queues all prefetched tasks, and calls `on_accepted` before it starts one.
-            elif type(pool).__module__ != "celery.concurrency.thread":
+            # These pools can keep a task waiting, and call `on_accepted` before they start it.
+            elif not pool.is_green and type(pool).__module__ != "celery.concurrency.thread":
                 self._skip_if_withdrawn()
             return super().execute_using_pool(pool, **kwargs)
 
@@ -144,6 +152,9 @@ def _tracking(base: Any) -> type:
             super().acknowledge()
 
         def on_success(self, outcome: Any, **kwargs: object) -> object:
+            if isinstance(outcome, ExceptionInfo):
+                # A task in a thread raised `SystemExit` or the like. Celery cannot unpack this outcome.
+                return self.on_failure(outcome)
             has_failed, value, _ = outcome
             if has_failed:
                 self._record_exception(value)

@@ -4,9 +4,10 @@ import base64
 import json
 import time
 import uuid
-from datetime import datetime
+from datetime import datetime, timezone
 from typing import Any
 
+from celery.utils.time import maybe_iso8601, maybe_make_aware
 from kombu import compression
 from kombu.utils import json as kombu_json
 
@@ -33,10 +34,14 @@ def job_of(message: JsonObject, priority: int) -> JsonObject:
     # Kombu's encoder marks values such as datetimes, which only its own decoder must restore.
     job = present(name=headers.get("task"), payload=json.loads(text), priority=priority, retry=_RETRY)
     if "task" in headers and headers.get("eta"):
-        # A retry has the ID of the task that is still running, so its job must follow that one.
-        is_retry = bool(headers.get("retries"))
-        job.update(run_at=headers["eta"], deduplication_id=deduplication_id(headers["id"]), debounce=is_retry)
+        job["deduplication_id"] = deduplication_id(headers["id"])
+        job["run_at"] = datetime.fromtimestamp(max(_eta_of(headers), 0), timezone.utc).isoformat()
     return job
+
+
+def _eta_of(headers: JsonObject) -> float:
+    """Reads an ETA as a worker does, for which a time without a zone is in UTC."""
+    return float(maybe_make_aware(maybe_iso8601(headers["eta"])).timestamp())
 
 
 def _compressed(message: JsonObject) -> JsonObject:
@@ -66,7 +71,6 @@ def message_of(job: JsonObject, queue: str) -> JsonObject:
             "properties": {"delivery_info": {"exchange": "", "routing_key": queue}},
         }
     message["properties"]["delivery_info"]["redelivered"] = job.get("redelivered", False)
-    eta = message["headers"].get("eta")
-    if eta and datetime.fromisoformat(eta).timestamp() > time.time() + _CLOCK_SKEW_SECONDS_MAX:
+    if message["headers"].get("eta") and _eta_of(message["headers"]) > time.time() + _CLOCK_SKEW_SECONDS_MAX:
         message["headers"]["eta"] = None
     return message  # type: ignore[no-any-return]

@@ -1,6 +1,7 @@
 """The two sources of messages. Each writes lines of JSON to a socket, which Celery's event loop can watch."""
 
 import json
+import math
 import os
 import socket
 import subprocess
@@ -112,7 +113,10 @@ class Jobs(Source):
         self._broker, self._message = broker, message
         self._consumers: dict[str, tuple[str, Callable[[Any], object]]] = {}
         self._received: deque[JsonObject] = deque()
-        self._lock = threading.Lock()
+        # A cold shutdown runs in a signal handler, which can interrupt the holder of a lock.
+        self._lock, self._read_lock = threading.RLock(), threading.RLock()
+        self._safe_until = math.inf
+        self._error: Exception | None = None
         # The timeout keeps the shared file description non-blocking.
         self._commands = self.socket.dup()
         self._commands.settimeout(lease)
@@ -120,7 +124,8 @@ class Jobs(Source):
             self._process = subprocess.Popen(
                 [sys.executable, "-m", "millrace._celery_relay"],
                 stdin=self._peer.fileno(),
-                env={**os.environ, "PYTHONPATH": os.pathsep.join(map(str, sys.path))},
+                # Without a safe path, a file in the working directory could hide a standard module.
+                env={**os.environ, "PYTHONPATH": os.pathsep.join(map(str, sys.path)), "PYTHONSAFEPATH": "1"},
             )
         options = {name: _plain(value) for name, value in broker.options.items()}
         self._send(urls=broker.urls, options=options, lease=lease)
@@ -136,6 +141,8 @@ class Jobs(Source):
     def deliver(self) -> None:
         deadline = time.monotonic() + _TURN_SECONDS
         self._read_events()
+        if self._error:
+            raise self._error
         while self._received:
             self._deliver(**self._received.popleft())
             if self._received and time.monotonic() > deadline:
@@ -144,8 +151,7 @@ class Jobs(Source):
     def close(self) -> None:
         """Returns the jobs that have not started. The relay renews the others until their tasks end."""
         self.consume({}, 0)
-        with suppress(errors.MillraceError, OSError):
-            self._read_events()
+        self._read_events()
         while self._received:
             self._deliver(**self._received.popleft())
         for delivery in list(self.deliveries.values()):
@@ -158,20 +164,36 @@ class Jobs(Source):
 
     def _read_events(self) -> None:
         """Reads all events before the next delivery, because a later one can withdraw a job."""
-        while lines := self._receive():
-            for event in map(json.loads, lines):
-                if "job" in event:
-                    self._received.append(event)
-                elif "withdraw" in event:
-                    self._withdraw(event["tag"], event["withdraw"] == "cancelled")
-                elif "warning" in event:
-                    logger.warning("%s", event["warning"])
-                elif "error" in event:
-                    name, *arguments = event["error"]
-                    raise getattr(errors, name)(*arguments)
+        try:
+            with self._read_lock:
+                while lines := self._receive():
+                    for line in lines:
+                        self._apply(json.loads(line))
+        except (errors.UnavailableError, OSError) as error:
+            self._error = self._error or error
+
+    def _apply(self, event: JsonObject) -> None:
+        self._safe_until = event.get("safe_until", self._safe_until)
+        if "job" in event:
+            self._received.append(event)
+        elif "withdraw" in event:
+            self._withdraw(event["tag"], event["withdraw"] == "cancelled")
+        elif "warning" in event:
+            logger.warning("%s", event["warning"])
+        elif "error" in event:
+            name, *arguments = event["error"]
+            self._error = getattr(errors, name)(*arguments)
+
+    def _may_start(self) -> bool:
+        """Returns False if a lease may have expired unnoticed, as after a pause. Any thread can call it."""
+        # Celery's event loop reads no events while it waits for a slot, or for a broker to take a heartbeat.
+        if time.monotonic() > self._safe_until:
+            self._read_events()
+            self._send(echo=True)
+        return time.monotonic() <= self._safe_until
 
     def _withdraw(self, tag: int, is_cancelled: bool) -> None:
-        for event in self._received:
+        for event in list(self._received):
             if event["tag"] == tag:
                 event["queue"] = None
         if (delivery := self.deliveries.get(tag)) and is_cancelled:
@@ -190,7 +212,8 @@ class Jobs(Source):
         except Exception as error:
             logger.error("job %s in queue %s is not a Celery task: %r", job["id"], queue, error)
             return self._send(tag=tag, report=failure(error))
-        message.delivery = self.deliveries[tag] = Delivery(name, message, partial(self._report, tag))
+        report = partial(self._report, tag)
+        message.delivery = self.deliveries[tag] = Delivery(name, message, report, self._may_start)
         try:
             consume(message)
         except (AttributeError, LookupError, TypeError, ValueError) as error:
