@@ -6,6 +6,7 @@ import signal
 import socket
 import subprocess
 import sys
+import sys
 from contextlib import suppress
 from urllib.request import urlopen
 
@@ -180,3 +181,23 @@ def test_a_health_check_fails_without_a_broker_or_with_a_wrong_key(shop):
     shop.configure(broker_url="http://127.0.0.1:1;http://127.0.0.1:2", broker_connection_timeout=0.2)
     with pytest.raises(OperationalError, match="127.0.0.1:2"):
         shop.app.connection().ensure_connection(max_retries=1, interval_start=0)
+
+
+def test_events_arrive_in_order_although_their_process_has_exited(shop):
+    script = """
+from shop import app
+with app.events.default_dispatcher() as dispatcher:
+    for number in range(2500):
+        dispatcher.send("shop-sold", number=number)"""
+    numbers = []
+    environment = {**os.environ, "SETTINGS": json.dumps(shop.settings)}
+
+    def publish(*_, **__):
+        subprocess.run([sys.executable, "-c", script], env=environment, check=True)
+
+    with shop.app.connection() as connection:
+        handlers = {"shop-sold": lambda event: numbers.append(event["number"])}
+        receiver = shop.app.events.Receiver(connection, handlers=handlers)
+        receiver.on_consume_ready = publish
+        receiver.capture(limit=2500, timeout=60, wakeup=False)
+    assert numbers == list(range(2500))

@@ -3,13 +3,15 @@
 import hashlib
 import logging
 import re
+import threading
+from collections import defaultdict, deque
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any
 
 from kombu.utils import json as kombu_json
 
-from .._bridge import block_on
+from .._bridge import block_on, process_key
 from .._codec import JsonObject
 from .._options import ClientOptions
 from .._request import Policy, path
@@ -22,6 +24,9 @@ logger = logging.getLogger("millrace.celery")
 TOPICS = {"fanout": "celery.control", "direct": "celery.replies", "topic": "celery.events"}
 """The topic that carries the transient messages of each type of exchange."""
 _TOPIC_CONFIGS = {"retention.ms": "600000", "segment.ms": "600000"}
+_PENDING_EVENTS_MAX = 10_000
+_BATCH_EVENTS_MAX = 1000
+_BATCH_BYTES = 128 * 1024
 _NOT_STARTED = ("waiting", "delayed", "blocked")
 
 
@@ -34,6 +39,9 @@ class Broker:
         """The next offset of each transient queue, by topic and queue. It outlives a connection."""
         self._transport = Transport(urls, options)
         self._topics: set[str] = set()
+        self._events: dict[object, tuple[deque[JsonObject], threading.Lock]] = defaultdict(
+            lambda: (deque(maxlen=_PENDING_EVENTS_MAX), threading.Lock())
+        )
 
     def call(self, method: str, target: str, body: object = None, policy: Policy = Policy()) -> JsonObject:  # noqa: B008
         return block_on(self._transport.call(method, target, body, policy))
@@ -53,11 +61,12 @@ class Broker:
             block_on(AsyncQueues(self._transport)._create_if_missing(queue))
             response = self.call("POST", target, job)
         if response["duplicate"]:
-            # Celery runs every task with the same ID, such as a retry. Debouncing takes the ID from a job
+            # Celery runs every task with the same ID. For a retry, debouncing takes the ID from the job
             # that has started, but would replace one that has not.
             plain = {name: value for name, value in job.items() if name != "deduplication_id"}
-            is_taken = self._not_started(queue, job["deduplication_id"])
-            self.call("POST", target, plain if is_taken else {**job, "debounce": True})
+            is_retry = job["payload"]["headers"].get("retries")
+            takes_id = is_retry and not self._not_started(queue, job["deduplication_id"])
+            self.call("POST", target, {**job, "debounce": True} if takes_id else plain)
 
     def status(self, queue: str) -> tuple[int, int] | None:
         """Returns the number of waiting jobs and of workers, or None if the queue does not exist."""
@@ -109,8 +118,37 @@ class Broker:
                 return
 
     def append(self, topic: str, message: JsonObject) -> None:
+        """Events are sent in the background, so that a worker never waits for a disk write or a failover."""
         record = {"partition": 0, "value": kombu_json.dumps(message)}
-        self._call_topic("POST", topic, "records", record, Policy("freely"))
+        if topic != TOPICS["topic"]:
+            self._call_topic("POST", topic, "records", record, Policy("freely"))
+            return
+        events, sending = self._events[process_key()]
+        events.append(record)
+        if sending.acquire(blocking=False):
+            # Not a daemon, so that a process sends its last events before it exits.
+            threading.Thread(
+                target=self._send_events, args=[events, sending], name="millrace", daemon=False
+            ).start()
+
+    def _send_events(self, events: deque[JsonObject], sending: threading.Lock) -> None:
+        """Sends batches until none is left. Releases `sending`, which the caller has acquired."""
+        while True:
+            batch: list[JsonObject] = []
+            size = 0
+            while events and len(batch) < _BATCH_EVENTS_MAX and size < _BATCH_BYTES:
+                batch.append(events.popleft())
+                size += len(batch[-1]["value"])
+            try:
+                if batch:
+                    self._call_topic("POST", TOPICS["topic"], "records", batch, Policy("freely"))
+            except MillraceError as error:
+                logger.warning("dropped %d events: %s", len(batch) + len(events), error)
+                events.clear()
+            finally:
+                sending.release()
+            if not events or not sending.acquire(blocking=False):
+                return
 
     def start_offset(self, topic: str, queue: str) -> str:
         """Returns the next offset of a transient queue. A new queue starts at the end of its topic."""

@@ -1,4 +1,4 @@
-"""The two sources of messages. Each writes lines of JSON to a socket, which Celery's event loop can watch."""
+"""The two sources of messages. Each has a socket, which Celery's event loop can watch."""
 
 import json
 import math
@@ -16,8 +16,6 @@ from datetime import timedelta
 from functools import partial
 from typing import Any
 
-from kombu.utils import json as kombu_json
-
 from .. import errors
 from .._celery_relay import FLUSH_SECONDS
 from .._codec import JsonObject
@@ -33,26 +31,15 @@ _TURN_SECONDS = 0.02
 
 
 class Source(ABC):
-    """Reads events without blocking, and delivers the messages among them."""
+    """Its socket is readable when it has something to deliver. It never blocks."""
 
     def __init__(self) -> None:
         self.socket, self._peer = socket.socketpair()
         self.socket.setblocking(False)
-        self._partial_line = b""
 
     @abstractmethod
     def deliver(self) -> None:
         """Delivers what has arrived. Raises the error that has ended the source, if any."""
-
-    def _receive(self) -> list[bytes]:
-        try:
-            data = self.socket.recv(_RECEIVE_BYTES)
-        except BlockingIOError:
-            return []
-        if not data:
-            raise errors.UnavailableError("the process that receives this worker's tasks has ended")
-        *lines, self._partial_line = (self._partial_line + data).split(b"\n")
-        return lines
 
 
 class Subscription(Source):
@@ -70,20 +57,21 @@ class Subscription(Source):
         self._broker, self._key, self._consume = broker, (topic, queue), consume
         self._is_closed = False
         self._error: Exception = errors.MillraceError("the subscription has ended")
-        self._lines: deque[bytes] = deque()
+        self._messages: deque[tuple[str, Any]] = deque()
         offset = broker.start_offset(topic, queue)
         threading.Thread(
             target=self._read, args=[topic, offset, selects], name="millrace", daemon=True
         ).start()
 
     def deliver(self) -> None:
+        """Delivers one message, because Kombu's callers count calls to apply their `limit`."""
         try:
-            self._lines.extend(self._receive())
-        except errors.UnavailableError:
-            raise self._error from None
-        while self._lines and not self._is_closed:
-            self._broker.offsets[self._key], message = kombu_json.loads(self._lines.popleft())
-            self._consume(message)
+            if not self.socket.recv(1):
+                raise self._error
+        except BlockingIOError:
+            return
+        self._broker.offsets[self._key], message = self._messages.popleft()
+        self._consume(message)
 
     def close(self) -> None:
         self._is_closed = True
@@ -95,8 +83,11 @@ class Subscription(Source):
             while not self._is_closed:
                 try:
                     messages, offset = self._broker.read(topic, offset, LONG_POLL_SECONDS_MAX)
-                    lines = (kombu_json.dumps(each) + "\n" for each in messages if selects(each[1]))
-                    self._peer.sendall("".join(lines).encode())
+                    for each in messages:
+                        if selects(each[1]):
+                            self._messages.append(each)
+                            # The socket holds a few hundred single writes, which limits the backlog.
+                            self._peer.sendall(b"m")
                 except Exception as error:
                     if not (isinstance(error, errors.MillraceError) and is_transient(error)):
                         self._error = error
@@ -115,6 +106,7 @@ class Jobs(Source):
         self._received: deque[JsonObject] = deque()
         # A cold shutdown runs in a signal handler, which can interrupt the holder of a lock.
         self._lock, self._read_lock = threading.RLock(), threading.RLock()
+        self._partial_line = b""
         self._safe_until = math.inf
         self._error: Exception | None = None
         # The timeout keeps the shared file description non-blocking.
@@ -171,6 +163,16 @@ class Jobs(Source):
                         self._apply(json.loads(line))
         except (errors.UnavailableError, OSError) as error:
             self._error = self._error or error
+
+    def _receive(self) -> list[bytes]:
+        try:
+            data = self.socket.recv(_RECEIVE_BYTES)
+        except BlockingIOError:
+            return []
+        if not data:
+            raise errors.UnavailableError("the process that receives this worker's tasks has ended")
+        *lines, self._partial_line = (self._partial_line + data).split(b"\n")
+        return lines
 
     def _apply(self, event: JsonObject) -> None:
         self._safe_until = event.get("safe_until", self._safe_until)
