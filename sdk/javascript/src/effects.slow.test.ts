@@ -41,7 +41,7 @@ const WRONG_ARGUMENTS: Record<string, unknown[][]> = {
         5,
         { priority: 10 },
         { priority: '1' },
-        { delayMs: -1 },
+        { delayMs: '1' },
         { delayMs: 0.5 },
         { delayMs: Number.NaN },
         { runAt: new Date(Number.NaN) },

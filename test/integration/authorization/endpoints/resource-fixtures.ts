@@ -128,9 +128,8 @@ export const FIXTURES = {
         overlap: 'allow_all',
         target: { queue: name, payload: PRIVATE },
       })
-      // One run is leased, and one waits for a worker.
+      // The run is leased, and a job waits for a worker. A waiting run would write to the log at each check.
       const { run_id: run } = await fixture.admin<{ run_id: string }>(`POST ${path}/trigger`)
-      await fixture.admin(`POST ${path}/trigger`)
       const take = { lease_ms: HOUR_MS, wait_ms: 1_000 }
       let leased: LeasedJobs['jobs'][number] | undefined
       // The queue can still hold a run of the deleted schedule.
@@ -138,6 +137,7 @@ export const FIXTURES = {
         [leased] = (await fixture.admin<LeasedJobs>(`POST /v1/queues/${name}/take`, take)).jobs
       for (let runs = ''; !runs.includes('running') || runs.includes('"job_id":null'); )
         runs = JSON.stringify(await fixture.admin(`GET /v1/runs?schedule=${name}`))
+      await fixture.admin(`POST /v1/queues/${name}/jobs`, { payload: PRIVATE })
       return { run: leased.id, token: leased.token }
     },
   },

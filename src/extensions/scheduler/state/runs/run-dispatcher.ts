@@ -37,8 +37,11 @@ import {
 
 /** How often an unfinished job is checked. This recovers a run after its messages or its job were lost. */
 const CHECK_INTERVAL_MS = 3_600_000
-/** The bounds of the time between the checks of a job that waits for a worker. The time grows with the run's age. */
-const WAITING_CHECK_MS_MIN = 10_000
+/**
+ * The bounds of the time between the checks of a job that waits for a worker. A queue reports no obstacle in the
+ * first 30 s. The time grows with the run's age, so that a backlog causes little work.
+ */
+const WAITING_CHECK_MS_MIN = 40_000
 const WAITING_CHECK_MS_MAX = 240_000
 /** The longest time until a rejected job is sent again. */
 const REJECTED_RETRY_MS_MAX = 30_000
@@ -141,7 +144,7 @@ export class RunDispatcher {
     if (hasEnded && state === before.state) return NO_CHANGE
     const lastError = hasEnded || before.state === 'blocked' ? null : work.error
     const error = status.error === undefined ? lastError : this.#truncateIfOutOfMemory(before, status.error)
-    const waitingMs = Math.min(WAITING_CHECK_MS_MAX, Math.round((context.wallMs - before.firedMs) / 4))
+    const waitingMs = Math.min(WAITING_CHECK_MS_MAX, Math.round((context.wallMs - before.firedMs) / 2))
     const checkMs = state === 'running' ? CHECK_INTERVAL_MS : Math.max(WAITING_CHECK_MS_MIN, waitingMs)
     const run = withState(before, state, {
       jobId,
