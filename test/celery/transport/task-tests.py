@@ -2,6 +2,7 @@
 
 import os
 import signal
+from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
 
 import pytest
@@ -82,6 +83,24 @@ def test_a_task_with_an_eta_waits_in_the_broker_and_revoke_cancels_it_without_a_
     for _ in range(2):
         shop.send("flaky", DAY, task_id=f"twin of {shop.prefix}")
     eventually(lambda: sorted(shop.states()[7:]) == ["cancelled", "cancelled", "delayed", "delayed"])
+    shop.app.control.revoke(f"twin of {shop.prefix}")
+    assert shop.states()[7:] == ["cancelled"] * 4
+
+
+def test_retries_with_the_same_task_id_never_replace_each_other(shop):
+    def publish(number):
+        shop.send("echo", number, countdown=DAY, task_id=f"twin {number // 8}", retries=1)
+
+    # A cancelled job frees its deduplication ID, but a completed one keeps it for a while.
+    for twin in range(20):
+        shop.send("echo", countdown=0.001, task_id=f"twin {twin}")
+    shop.worker()
+    eventually(lambda: shop.states() == ["completed"] * 20)
+
+    with ThreadPoolExecutor(8) as threads:
+        list(threads.map(publish, range(160)))
+
+    assert shop.states()[20:] == ["delayed"] * 160
 
 
 def test_an_eta_without_a_time_zone_is_in_utc_and_protocol_1_makes_jobs(shop):

@@ -6,7 +6,6 @@ import signal
 import socket
 import subprocess
 import sys
-import sys
 from contextlib import suppress
 from urllib.request import urlopen
 

@@ -7,6 +7,7 @@ import threading
 from collections import defaultdict, deque
 from collections.abc import Iterator
 from contextlib import suppress
+from itertools import chain
 from typing import Any
 
 from kombu.utils import json as kombu_json
@@ -27,6 +28,7 @@ _TOPIC_CONFIGS = {"retention.ms": "600000", "segment.ms": "600000"}
 _PENDING_EVENTS_MAX = 10_000
 _BATCH_EVENTS_MAX = 1000
 _BATCH_BYTES = 128 * 1024
+_LOOKUP_KEY_COUNT = 3
 _NOT_STARTED = ("waiting", "delayed", "blocked")
 
 
@@ -54,19 +56,20 @@ class Broker:
         return f"{valid[:191]}.{digest}".lstrip(".") if digest else name
 
     def enqueue(self, queue: str, job: JsonObject) -> None:
+        """Gives a job with an ETA a free deduplication ID of its task, if there is one; see `_lookup_keys`."""
+        headers = job["payload"]["headers"]
+        for key in _lookup_keys(headers["id"], headers.get("retries") or 0) if "run_at" in job else ():
+            if not self._add(queue, {**job, "deduplication_id": key})["duplicate"]:
+                return
+        self._add(queue, job)
+
+    def _add(self, queue: str, job: JsonObject) -> JsonObject:
         target = path("/v1/queues/{}/jobs", queue)
         try:
-            response = self.call("POST", target, job)
+            return self.call("POST", target, job)
         except QueueNotFoundError:
             block_on(AsyncQueues(self._transport)._create_if_missing(queue))
-            response = self.call("POST", target, job)
-        if response["duplicate"]:
-            # Celery runs every task with the same ID. For a retry, debouncing takes the ID from the job
-            # that has started, but would replace one that has not.
-            plain = {name: value for name, value in job.items() if name != "deduplication_id"}
-            is_retry = job["payload"]["headers"].get("retries")
-            takes_id = is_retry and not self._not_started(queue, job["deduplication_id"])
-            self.call("POST", target, {**job, "debounce": True} if takes_id else plain)
+            return self.call("POST", target, job)
 
     def status(self, queue: str) -> tuple[int, int] | None:
         """Returns the number of waiting jobs and of workers, or None if the queue does not exist."""
@@ -91,21 +94,18 @@ class Broker:
         """Cancels the jobs of tasks with an ETA that no worker holds, and yields their payloads."""
         for queue in self._queues_with_backlog():
             try:
-                for task_id in task_ids:
-                    yield from self._cancel(queue, task_id)
+                for key in chain.from_iterable(map(_lookup_keys, task_ids)):
+                    yield from self._cancel(queue, key)
             except PermissionDeniedError as error:
                 # The queue may belong to another application.
                 logger.warning("revoke skipped the jobs in queue %s: %s", queue, error)
 
-    def _cancel(self, queue: str, task_id: str) -> Iterator[JsonObject]:
-        for job in self._not_started(queue, deduplication_id(task_id)):
-            with suppress(ConflictError):
-                self.call("POST", path("/v1/queues/{}/jobs/{}/cancel", queue, job["id"]))
-                yield kombu_json.loads(kombu_json.dumps(job["payload"]))
-
-    def _not_started(self, queue: str, key: str) -> list[JsonObject]:
-        jobs = self.call("GET", path("/v1/queues/{}/jobs", queue, deduplication_id=key))["jobs"]
-        return [job for job in jobs if job["state"] in _NOT_STARTED]
+    def _cancel(self, queue: str, key: str) -> Iterator[JsonObject]:
+        for job in self.call("GET", path("/v1/queues/{}/jobs", queue, deduplication_id=key))["jobs"]:
+            if job["state"] in _NOT_STARTED:
+                with suppress(ConflictError):
+                    self.call("POST", path("/v1/queues/{}/jobs/{}/cancel", queue, job["id"]))
+                    yield kombu_json.loads(kombu_json.dumps(job["payload"]))
 
     def _queues_with_backlog(self) -> Iterator[str]:
         cursor = None
@@ -188,6 +188,11 @@ class Broker:
         return self.call(method, target, body, policy)
 
 
-def deduplication_id(task_id: str) -> str:
-    """Returns the key by which `revoke` finds a task's job. It cannot match the ID of another kind of job."""
-    return f"celery:{task_id}"[:200]
+def _lookup_keys(task_id: str, first: int = 0) -> list[str]:
+    """Returns the deduplication IDs by which `revoke` finds the jobs of a task.
+
+    Celery runs every message, also if another has the same task ID. A retry, for example, is published while
+    the previous job is running. Each such job needs its own ID, so a retry starts with the next one.
+    """
+    digest = hashlib.sha256(str(task_id).encode(errors="surrogatepass")).hexdigest()[:32]
+    return [f"celery:{digest}:{(first + step) % _LOOKUP_KEY_COUNT}" for step in range(_LOOKUP_KEY_COUNT)]

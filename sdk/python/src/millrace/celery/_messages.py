@@ -13,7 +13,6 @@ from kombu.utils import json as kombu_json
 
 from .._codec import PAYLOAD_BYTES_MAX, JsonObject, present
 from ..errors import PayloadTooLargeError
-from ._broker import deduplication_id
 
 # The most that the broker allows. A task that only waited in a killed worker must not fail for that.
 _RETRY = {"stalls": 100}
@@ -22,7 +21,7 @@ _CLOCK_SKEW_SECONDS_MAX = 5
 
 
 def job_of(message: JsonObject, priority: int) -> JsonObject:
-    """Returns the job that carries a message. Only a task with an ETA needs an ID, for `revoke`."""
+    """Returns the job that carries a message."""
     headers, text = message["headers"], kombu_json.dumps(message, ensure_ascii=False, separators=(",", ":"))
     if (size := len(text.encode(errors="backslashreplace"))) > PAYLOAD_BYTES_MAX:
         if not headers.get("compression"):
@@ -34,7 +33,6 @@ def job_of(message: JsonObject, priority: int) -> JsonObject:
     # Kombu's encoder marks values such as datetimes, which only its own decoder must restore.
     job = present(name=headers.get("task"), payload=json.loads(text), priority=priority, retry=_RETRY)
     if "task" in headers and headers.get("eta"):
-        job["deduplication_id"] = deduplication_id(headers["id"])
         job["run_at"] = datetime.fromtimestamp(max(_eta_of(headers), 0), timezone.utc).isoformat()
     return job
 
