@@ -1462,7 +1462,7 @@ export type JobReport = {
   "progress"?: number
   /** All log lines of the attempt so far, separated by line feeds. The last 4,000 characters are kept. */
   "log"?: string
-  /** For `fail`: if true, the job is `cancelled` with this error, for example because another job continues its work. Default: false. */
+  /** For `fail`: if true, the job is `cancelled` with this error. If you have enqueued another job that retries its work, also set `retryable`, so that the metrics count a retry. Default: false. */
   "cancel"?: boolean
   /** For `fail`: if false, the job fails permanently even if attempts remain. Default: true. */
   "retryable"?: boolean

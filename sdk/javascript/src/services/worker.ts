@@ -321,6 +321,9 @@ function logFailure(job: LeasedJob, outcome: AttemptOutcome, error?: unknown): v
     logWarning(`attempt ${attempt} of job ${id} failed, and will be retried`, error)
   else if (outcome === 'failed') logError(`attempt ${attempt} of job ${id} failed permanently`, error)
   else if (outcome === 'lost' && atMostOnce)
-    logError(`at-most-once job ${id} failed`, error ?? new LeaseLostError('the worker lost its lease'))
+    logError(
+      `job ${id} failed, because it may not start again`,
+      error ?? new LeaseLostError('the worker lost its lease'),
+    )
   else if (outcome === 'completed' && error) logError(`job ${id} completed without its result`, error)
 }

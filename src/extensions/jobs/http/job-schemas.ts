@@ -437,7 +437,7 @@ export const JOB_REPORT_SCHEMA = exactObject('JobReport', {
       'All log lines of the attempt so far, separated by line feeds. The last 4,000 characters are kept.',
     ),
     cancel: boolean(
-      'For `fail`: if true, the job is `cancelled` with this error, for example because another job continues its work. Default: false.',
+      'For `fail`: if true, the job is `cancelled` with this error. If you have enqueued another job that retries its work, also set `retryable`, so that the metrics count a retry. Default: false.',
     ),
     retryable: boolean(
       'For `fail`: if false, the job fails permanently even if attempts remain. Default: true.',

@@ -109,6 +109,16 @@ describe('an at-most-once job', () => {
   })
 })
 
+it('marks the last attempt without stalls, so that a worker logs its interruption as a final failure', () => {
+  const [id] = enqueue({ retry: { attempts: 2, stalls: 0, delay_ms: 0 } })
+  for (const isAtMostOnce of [false, true]) {
+    const jobs = take()
+    expect(jobs).toMatchObject([{ isAtMostOnce }])
+    report('release', jobs)
+  }
+  expect(show(id)).toMatchObject({ state: 'failed', error: expect.not.stringContaining('at-most-once') })
+})
+
 it('confirms a repeated batch that makes a job at-most-once and completes it', () => {
   enqueue({})
   const { id, token } = take()[0]!

@@ -74,7 +74,7 @@ export interface JobReport extends AttemptError, AttemptProgress {
   readonly result?: string | undefined
   /** If false, `fail` is permanent even if attempts remain. */
   readonly isRetryable?: boolean | undefined
-  /** For `fail`: the job ends as cancelled. */
+  /** For `fail`: the job ends as cancelled. With `isRetryable`, another job retries its work. */
   readonly isCancelled?: boolean | undefined
   /** How long a job stays delayed after `release`. Default: 0. */
   readonly delayMs?: number | undefined

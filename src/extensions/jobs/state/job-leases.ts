@@ -14,8 +14,8 @@ import {
   hasAttemptsLeft,
   INTERRUPTION_ERRORS,
   type Interruption,
-  isAtMostOnce,
   isFree,
+  isLastStart,
   type RetryPolicy,
   repeatedReportStatus,
   retryDelayMs,
@@ -88,7 +88,7 @@ export class JobLeases {
         ...job,
         stage: 'running',
         attempt: job.attempt + 1,
-        isAtMostOnce: isAtMostOnce(retryOf(queue, job)),
+        isAtMostOnce: isLastStart(job.attempt + 1, retryOf(queue, job)),
         isReceived: false,
       }),
     )
@@ -219,6 +219,7 @@ export class JobLeases {
     const error = { error: truncateError(report.error), errorType, errorCause, errorStack }
     const outcome = errorType === INTERRUPTION_ERRORS.timeout.errorType ? 'timed-out' : 'failed'
     const stage = report.isCancelled ? 'stopping' : job.stage
+    if (report.isCancelled && report.isRetryable) changes.countOutcome(job, 'retried')
     const reported = { ...job, stage, reportedToken: token, isIsolated: false }
     failAttempt(changes, reported, lease, { outcome, error, isRetryable }, context)
   }
@@ -264,9 +265,10 @@ function interrupt(
 ): void {
   const retry = attemptPolicyOf(changes.queue, job)
   const { errorType, error: message } = INTERRUPTION_ERRORS[cause]
-  const error = isAtMostOnce(retry)
-    ? { errorType, error: message + AT_MOST_ONCE_ADVICE }
-    : INTERRUPTION_ERRORS[cause]
+  const error = {
+    errorType,
+    error: job.isAtMostOnce && job.attempt === 1 ? message + AT_MOST_ONCE_ADVICE : message,
+  }
   const outcome = cause === 'timeout' ? 'timed-out' : cause === 'shutdown' ? 'failed' : 'lease-lost'
   if (outcome === 'lease-lost') changes.queue.stats.counts.leaseLost++
   const isCounted = !isFree(cause, job.stallCount, retry)

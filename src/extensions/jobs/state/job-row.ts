@@ -59,7 +59,7 @@ export interface Job {
   readonly isIsolated: boolean
   /** Whether a debounced job has taken the deduplication ID of this finished job, whose payload is thus outdated. */
   readonly isSuperseded: boolean
-  /** Whether the running attempt is the job's only one, whatever happens to the queue's settings meanwhile. */
+  /** Whether the running attempt is the job's last start, whatever happens to the queue's settings meanwhile. */
   readonly isAtMostOnce: boolean
   /** Whether the worker has renewed the running attempt, and so is known to have received the job. */
   readonly isReceived: boolean

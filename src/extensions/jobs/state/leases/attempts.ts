@@ -31,8 +31,9 @@ export type Interruption = 'timeout' | 'stall' | 'outage' | 'shutdown'
 /** The policy of a job whose handler starts at most once. */
 export const AT_MOST_ONCE = { attempts: 1, stalls: 0 } as const
 
-export function isAtMostOnce(retry: RetryPolicy): boolean {
-  return retry?.attempts === AT_MOST_ONCE.attempts && retry.stalls === AT_MOST_ONCE.stalls
+/** Returns whether any interruption of an attempt fails its job, as for the only attempt of an at-most-once job. */
+export function isLastStart(attempt: number, retry: RetryPolicy): boolean {
+  return retry?.stalls === 0 && !hasAttemptsLeft(attempt, retry)
 }
 
 /** Returns whether an interruption uses no attempt. `stallCount` counts the earlier free stalls. */
