@@ -44,6 +44,8 @@ def test_a_job_shows_the_true_outcome_of_its_task(shop):
         ("flaky", "cancelled", "Retry"),
         ("flaky", "completed", None),
     ]
+    activity = shop.app.connection().transport.broker.call("GET", f"/v1/queues/{shop.prefix}celery/activity")
+    assert sum(minute["retried"] for minute in activity["history"]) == 2
     assert "in explode" in jobs[1].attempts[0].error_stack
     assert jobs[4].result == {"state": "SUCCESS", "result": "7"}
     assert shop.send("echo", b"\xff", serializer="pickle", compression="zlib").get(60) == b"\xff"
@@ -155,6 +157,15 @@ def test_priorities_and_routes(shop):
 
     eventually(lambda: completed() == [4, 1, 1])
     assert shop.app.control.ping(timeout=60, limit=1) == [{"worker0@test": {"ok": "pong"}}]
+
+
+def test_an_option_of_another_transport_is_logged_once(shop, caplog):
+    shop.configure({"global_keyprefix": "shop:", "max_retries": 3})
+    for _ in range(2):
+        shop.app.connection().connect()
+    assert [message for message in caplog.messages if "visibility_timeout" not in message] == [
+        "Millrace ignores global_keyprefix in broker_transport_options: use queue_name_prefix"
+    ]
 
 
 def test_purge_count_and_the_priority_order_of_redis(shop):

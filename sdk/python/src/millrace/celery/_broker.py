@@ -56,7 +56,7 @@ class Broker:
         return f"{valid[:191]}.{digest}".lstrip(".") if digest else name
 
     def enqueue(self, queue: str, job: JsonObject) -> None:
-        """Gives a job with an ETA a free deduplication ID of its task, if there is one; see `_lookup_keys`."""
+        """A job with an ETA gets a free one of its task's `_lookup_keys`, if there is one."""
         headers = job["payload"]["headers"]
         for key in _lookup_keys(headers["id"], headers.get("retries") or 0) if "run_at" in job else ():
             if not self._add(queue, {**job, "deduplication_id": key})["duplicate"]:

@@ -20,12 +20,14 @@ from .._codec import JsonObject, seconds
 from .._options import ClientOptions
 from .._request import Policy
 from ..errors import InvalidRequestError, PermissionDeniedError, UnavailableError
-from ._broker import TOPICS, Broker
+from ._broker import TOPICS, Broker, logger
 from ._messages import job_of
 from ._sources import Jobs, Source, Subscription
 
 _TRANSIENT = 1
 _DRIVER_TYPE = "millrace"
+_OWN_OPTIONS = {"lease", "queue_name_prefix", "reverse_priorities"}
+_KOMBU_OPTIONS = {"max_retries", "interval_start", "interval_step", "interval_max", "connect_retries_timeout"}
 # A starting worker then asks the others which tasks are revoked.
 Mingle.compatible_transports.add(_DRIVER_TYPE)
 # To mask a password, `celery report` and `inspect conf` find the transport by the scheme of `broker_url`.
@@ -221,6 +223,12 @@ class Channel(virtual.Channel):  # type: ignore[misc]
 
 
 @cache
+def _warn_of_ignored_option(name: str) -> None:
+    advice = ": use queue_name_prefix" if name == "global_keyprefix" else ""
+    logger.warning("Millrace ignores %s in broker_transport_options%s", name, advice)
+
+
+@cache
 def _shared_broker(urls: str, prefix: str, **options: Any) -> Broker:
     return Broker(urls, ClientOptions(**options), prefix)  # type: ignore[typeddict-item]
 
@@ -239,8 +247,9 @@ class Transport(virtual.Transport):  # type: ignore[misc]
         options = client.transport_options
         # The SDK fails over between the URLs. Kombu would replace the transport when it switches to the next.
         self._urls, client.cycle = ",".join(dict.fromkeys(client.alt or [client.hostname or ""])), None
-        # Options for other transports, such as `visibility_timeout`, are ignored.
         known = {name: options[name] for name in ClientOptions.__annotations__.keys() & options.keys()}
+        for name in options.keys() - known.keys() - _OWN_OPTIONS - _KOMBU_OPTIONS:
+            _warn_of_ignored_option(name)
         self.broker = _shared_broker(self._urls, options.get("queue_name_prefix", ""), **known)
         self.lease = seconds(options.get("lease", 30))
         if not 1 <= self.lease <= 86_400:

@@ -186,8 +186,9 @@ def _tracking(base: Any) -> type:
             if isinstance(error, Ignore):
                 self.message.delivery.record(_completed("IGNORED"))
             elif isinstance(error, Retry):
-                # Another job continues the task, so this one is neither a success nor a reason for an alert.
-                self.message.delivery.record({**failure(error, info.traceback), "cancel": True})
+                # Another job continues the task, so this one is neither a success nor a final failure.
+                retried = {"cancel": True, "retryable": True}
+                self.message.delivery.record(failure(error, info.traceback) | retried)
             else:
                 self.message.delivery.record(failure(error, info.traceback))
 
