@@ -92,7 +92,7 @@ function testChildren(): void {
 
   it('replaces a child after a number of tasks or an amount of memory', async (context) => {
     const limits = ['--max-tasks-per-child', '3', '--max-memory-per-child', '150']
-    const { worker, enqueue, ended } = await start(context, ...limits)
+    const { worker, enqueue, ended } = await start(context, 'spike', ...limits)
     const traceparent = `00-${'7'.padStart(32, '0')}-${'1'.repeat(16)}-01`
     const ids = []
     for (const megabytes of [0, 0, 0, 150, 0])

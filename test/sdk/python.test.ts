@@ -150,11 +150,19 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
     expect((await run(PYTHON, ['-m', 'sms'], options)).stdout).toBe("{'sms'} set()\n")
   })
 
-  it('runs a task in a queue that only its call and the worker name', async ({ onTestFinished }) => {
+  it('runs a task in the queue that its call chooses, and rejects a queue without tasks', async ({
+    onTestFinished,
+  }) => {
     const broker = await startHttpBroker()
     onTestFinished(broker.kill)
     const options = { directory: testDirectory(), environment: { MILLRACE_URL: broker.url } }
-    writeFileSync(join(options.directory, 'sms.py'), SEND_TASK)
+    writeFileSync(
+      join(options.directory, 'sms.py'),
+      SEND_TASK.replace('.task', '.task(queue=["sms", "urgent"])'),
+    )
+    await expect(run(PYTHON, ['-m', 'millrace', 'sms', '-Q', 'urgnet'], options)).rejects.toThrow(
+      'no task or worker has the queue urgnet: use sms, urgent',
+    )
     const worker = new Child(PYTHON, ['-m', 'millrace', 'sms', '-Q', 'urgent'], options)
     onTestFinished(() => void worker.process.kill('SIGKILL'))
     const program = 'import sms; print(sms.send.options(queue="urgent").enqueue().result(30))'

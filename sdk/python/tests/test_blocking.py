@@ -4,6 +4,7 @@ import asyncio
 import os
 import signal
 import socket
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from unittest.mock import patch
@@ -47,6 +48,16 @@ def test_a_call_works_inside_a_running_event_loop(server: Server) -> None:
             return client.jobs.enqueue("mail", 1).id
 
     assert asyncio.run(enqueue()) == "1"
+
+
+def test_an_error_suggests_a_wrong_port_until_the_server_has_responded(server: Server) -> None:
+    server.once = [send_and_close(b""), ok, send_and_close(b"")]
+    with connect(server.url) as client:
+        with pytest.raises(UnavailableError, match="check that this is the HTTP port"):
+            client.jobs.enqueue("mail", 1)
+        client.jobs.enqueue("mail", 1)
+        with pytest.raises(UnavailableError, match=r"\)$"):
+            client.jobs.enqueue("mail", 1)
 
 
 def test_a_connection_that_the_server_closed_is_not_used(server: Server) -> None:
@@ -133,3 +144,20 @@ def test_many_threads_share_a_limited_number_of_connections(server: Server) -> N
         list(threads.map(lambda number: client.jobs.enqueue("mail", number), range(300)))
     assert len({request["idempotency-key"] for request in server.requests}) == 300
     assert len({request["peer"] for request in server.requests}) <= 32
+
+
+def test_a_signal_handler_can_enqueue_at_any_point_of_another_call(server: Server) -> None:
+    client = connect(server.url)
+    client.jobs.enqueue("mail", 0)
+
+    def call() -> None:
+        # Like a signal handler, this runs in the interrupted thread, between two instructions.
+        sys.setprofile(lambda _, event, __: event == "c_return" and client.jobs.enqueue("mail", 2))
+        client.jobs.enqueue("mail", 1)
+        sys.setprofile(None)
+
+    thread = threading.Thread(target=call, daemon=True)
+    thread.start()
+    thread.join(60)
+    assert not thread.is_alive()
+    client.close()

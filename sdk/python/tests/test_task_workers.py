@@ -49,7 +49,9 @@ class TwoQueues:
 
     @asynccontextmanager
     async def workers(self, concurrency: int) -> AsyncIterator[None]:
-        first, second = task_workers(declared_tasks, {"concurrency": concurrency})
+        first, second = task_workers(
+            declared_tasks, [task.queue for task in declared_tasks], {"concurrency": concurrency}
+        )
         async with first, second:
             yield
 
@@ -130,7 +132,7 @@ async def idle(days: int = 0) -> None: ...
 async def test_seventy_tasks_of_several_clients_share_one_long_poll(broker: FakeBroker) -> None:
     clients = [AsyncMillrace("http://a"), AsyncMillrace("http://a")]
     tasks = [clients[number % 2].task(name=f"task{number}")(idle) for number in range(70)]
-    [worker] = task_workers(tasks, {})
+    [worker] = task_workers(tasks, ["default"], {})
     async with worker:
         await asyncio.sleep(1)
         assert [each.body["names"] for each in broker.received["takeJobs"]] == [[task.name for task in tasks]]
@@ -146,7 +148,7 @@ def test_ambiguous_names_are_rejected(client: AsyncMillrace) -> None:
     task.schedule("clean", "@daily")
     task.schedule("clean", "@hourly")
     with pytest.raises(InvalidRequestError, match="two schedules"):
-        task_workers([task], {})
+        task_workers([task], ["default"], {})
 
 
 class Crontab:

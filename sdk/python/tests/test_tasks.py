@@ -250,28 +250,29 @@ def test_a_delay_can_be_a_time_or_in_the_past(client: AsyncMillrace) -> None:
         task.options(delay=past).enqueue()
         task.options(run_at=past).enqueue_in(None)
         task.options(delay=past - datetime.now(timezone.utc)).enqueue()
-        with pytest.raises(InvalidRequestError, match="time zone"):
+        with pytest.raises(InvalidRequestError, match=r"delay .* time zone"):
             task.options(delay=datetime(2020, 1, 1)).enqueue()
     at = "2020-01-01T00:00:00.000Z"
     assert [(job.delay_ms, job.run_at) for job in broker.jobs] == [(0, at), (0, at), (0, None)]
     assert (SnoozeError(past).delay, SnoozeError(-1).delay) == (0, 0)
 
 
-@pytest.mark.parametrize("has_own_task", [False, True])
-async def test_a_call_can_choose_its_queue(
-    client: AsyncMillrace, broker: FakeBroker, has_own_task: bool
+async def test_a_call_can_choose_among_the_queues_of_its_task(
+    client: AsyncMillrace, broker: FakeBroker
 ) -> None:
-    task = client.task(name="send", queue="mail")(lambda: "sent")
+    task = client.task(name="send", queue=["mail", "urgent"])(lambda: "sent")
     task.schedule("daily", "@daily")
-    if has_own_task:
-        client.task(name="page", queue="urgent")(lambda: None)
+    pay_out = client.task(name="pay_out", queue="payments")(lambda: None)
     with testing.FakeBroker() as fake:
         job = task.options(queue="urgent").enqueue()
         fake.run_jobs()
         assert (fake.jobs[0].queue, job.result(), task.queue) == ("urgent", "sent", "mail")
+    with pytest.raises(InvalidRequestError, match=r"pass queue=\['payments', 'urgent'\]"):
+        pay_out.options(queue="urgent")
     broker.always["getQueue"] = {"name": "urgent"}
     async with client.task_worker("urgent"):
         await asyncio.sleep(1)
     take = broker.received["takeJobs"][0]
-    assert (take.request.url.path, take.body["names"][-1]) == ("/v1/queues/urgent/take", "send")
+    # A user who may write to this queue must not reach the tasks of another.
+    assert (take.request.url.path, take.body["names"]) == ("/v1/queues/urgent/take", ["send"])
     assert not broker.received["getSchedule"]

@@ -4,7 +4,7 @@ import asyncio
 from collections import Counter, OrderedDict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
-from datetime import date, datetime, timedelta, timezone
+from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from enum import Enum, IntEnum
 from itertools import count
@@ -88,6 +88,25 @@ class Form(dict[str, Any]):
 
 class Point(NamedTuple):
     x: Decimal
+
+
+class Corner(Point): ...
+
+
+class Size(NamedTuple):
+    x: Decimal
+
+
+class Invoice(str, Enum):
+    OPEN = "open"
+
+
+class Ticket(str, Enum):
+    OPEN = "open"
+
+
+class Risk(IntEnum):
+    LOW = 2
 
 
 class Row(TypedDict):
@@ -174,6 +193,9 @@ CONVERTED = [
     (UUID, str(ID), ID),
     (Decimal, 3, Decimal(3)),
     (Charge, {"amount": "1"}, Charge(Decimal(1))),
+    (User, {"name": "ann"}, User(Name="ann")),
+    (dict[str, int], {Ticket.OPEN: 1}, {"open": 1}),
+    (dict[Ticket, int], {"open": 1}, {Ticket.OPEN: 1}),
     (datetime, REPEATED_HOUR, datetime(2027, 10, 31, 2, 30, tzinfo=timezone(timedelta(hours=1)))),
 ]
 CHANGED = [
@@ -207,6 +229,13 @@ CHANGED = [
     (Hidden, Hidden(note="hunter2")),
     (Private, Private()),
     ("Fraction", Decimal(1)),
+    (Point, Size(Decimal(1))),
+    (Point, Corner(Decimal(1))),
+    (Invoice, Ticket.OPEN),
+    (Level, Risk.LOW),
+    (dict[Invoice | Ticket, int], {Ticket.OPEN: 1}),
+    (time, time(9, tzinfo=ZoneInfo("Europe/Berlin"))),
+    (User, {"name": "ann", "level": 9}),
 ]
 NOT_PLAIN = [
     ID,
@@ -214,6 +243,7 @@ NOT_PLAIN = [
     (1,),
     {1},
     {1: 1},
+    {Ticket.OPEN: 1},
     Colour.RED,
     Level.HIGH,
     Charge(Decimal(1)),
@@ -247,6 +277,22 @@ def test_every_way_to_enqueue_rejects_an_argument_that_would_change(hint: object
             with pytest.raises(InvalidRequestError, match=r"argument value|as JSON") as caught:
                 enqueue(sent)
             assert "hunter2" not in str(caught.value)
+
+
+def test_a_union_selects_the_same_member_whatever_the_order_of_a_set() -> None:
+    @dataclass
+    class Sale:
+        items: set[str]
+        currency: str = "EUR"
+
+    @dataclass
+    class Return:
+        items: set[str]
+
+    task, _ = task_for(Sale | Return)
+    # The hash seed of the enqueuing process decides the order.
+    for items in (["tea", "cake"], ["cake", "tea"]):
+        assert task._arguments({"value": {"items": items}}).arguments["value"] == Return({"tea", "cake"})
 
 
 def test_the_error_names_the_part_that_would_change() -> None:

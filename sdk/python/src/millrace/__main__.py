@@ -113,15 +113,16 @@ def _find_workers(values: list[object], queues: str | None, options: Any, pool: 
     workers = list(dict.fromkeys(value for value in inner if type(value) is AsyncWorker))
     for worker in workers:
         worker._outlives_queue = True
-    known = {task.queue for task in tasks} | {worker.queue for worker in workers}
+    task_queues = {queue for task in tasks for queue in task._queues}
+    known = task_queues | {worker.queue for worker in workers}
     if not known:
         raise MillraceError(
             "found no task or worker: use @client.task, or assign jobs.worker() to a variable"
         )
     selected = set(queues.split(",")) if queues else known
-    # A queue that only a worker in a variable declares gets no second worker.
-    if for_tasks := selected - (known - {task.queue for task in tasks}):
-        workers += task_workers(tasks, options, pool, for_tasks)
+    if unknown := selected - known:
+        raise MillraceError(f"no task or worker has the queue {min(unknown)}: use {', '.join(sorted(known))}")
+    workers += task_workers(tasks, selected & task_queues, options, pool)
     return [worker for worker in workers if worker.queue in selected]
 
 

@@ -119,8 +119,6 @@ class ChildPool(Pool):
         await self._writer.wait_closed()
 
     def _report(self) -> None:
-        import resource  # Windows lacks it.
-
         if not (attempt := self._attempt):
             return
         if progress := attempt.take_progress():
@@ -128,12 +126,19 @@ class ChildPool(Pool):
         if attempt.outcome:
             self._attempt = None
             attempt.lease.close()
-            peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * (
-                1 if sys.platform == "darwin" else 1024
-            )
+            peak = _peak_bytes()
             try:
                 send(self._writer, "outcome", attempt.outcome, peak)
             except RecursionError:
                 send(
                     self._writer, "outcome", {"action": "complete", "error": "it is nested too deeply"}, peak
                 )
+
+
+def _peak_bytes() -> int:
+    """Returns the peak resident memory of this process. On Linux, `ru_maxrss` includes that of its parent."""
+    with suppress(OSError, IndexError), open("/proc/self/status", "rb") as status:
+        return int(status.read().split(b"VmHWM:")[1].split()[0]) * 1024
+    import resource  # Windows lacks it.
+
+    return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * (1 if sys.platform == "darwin" else 1024)

@@ -53,7 +53,7 @@ class AsyncMillrace(TaskDeclarations):
 
     def task_worker(self, queue: str = DEFAULT_QUEUE, **options: Unpack[WorkerOptions]) -> AsyncWorker:
         """Creates a worker for this client's tasks in one queue. Start it with `run` or `async with`."""
-        return task_workers(self._tasks(), options, selected=[queue])[0]
+        return task_workers(self._tasks(), [queue], options)[0]
 
     async def close(self) -> None:
         """Stops workers and elections without a grace period, fails pending calls, and disconnects."""
@@ -96,13 +96,13 @@ class Millrace(TaskDeclarations):
 
     def task_worker(self, queue: str = DEFAULT_QUEUE, **options: Unpack[WorkerOptions]) -> Worker:
         """Creates a worker for this client's tasks in one queue. Start it with `run` or `with`."""
-        tasks = [task for task in self._tasks() if task.queue == queue or not task._is_async]
+        tasks = [task for task in self._tasks() if queue in task._queues]
         for task in tasks:
             if task._is_async:
                 raise TypeError(
                     f"task {task.name} is an async function: use AsyncMillrace or millrace-worker"
                 )
-        return Worker(task_workers(tasks, options, selected=[queue])[0])
+        return Worker(task_workers(tasks, [queue], options)[0])
 
     def close(self) -> None:
         """Stops workers and elections without a grace period, fails pending calls, and disconnects."""

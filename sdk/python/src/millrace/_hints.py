@@ -122,10 +122,17 @@ def _from_union(members: list[Any], value: Any) -> Any:
             if member is others[-1] and not candidates:
                 raise
             continue
-        if len(others) == 1 or (plain := json_copy(candidate, "value")) == value:
+        if len(others) == 1 or _unordered(plain := json_copy(candidate, "value")) == _unordered(value):
             return candidate
         candidates.append((len(plain.keys() & value) if type(plain) is type(value) is dict else 0, candidate))
     return max(candidates, key=lambda each: each[0])[1]
+
+
+def _unordered(value: Any) -> Any:
+    """Sorts every array and object. The order of a set differs between processes, which must agree."""
+    if isinstance(value, dict):
+        return {key: _unordered(value[key]) for key in sorted(value)}
+    return sorted(map(_unordered, value), key=repr) if isinstance(value, list) else value
 
 
 def check_same(hint: Any, sent: Any, received: Any, where: str, allows_plain: bool = False) -> None:
@@ -142,10 +149,10 @@ def check_same(hint: Any, sent: Any, received: Any, where: str, allows_plain: bo
     fitting = [each for each in members if isinstance(sent, _class_of(each))]
     parts, received_parts = _parts(sent), _parts(received)
     if declared and not fitting and Any not in members and type(sent) in (str, int, float, dict):
-        # The caller passed the JSON form, such as a string for a UUID. A dataclass must have every key.
-        if not (parts and is_dataclass(received)):
+        # The caller passed the JSON form, such as a string for a UUID. Its class must have every key.
+        if not parts or received_parts is None:
             return
-        received_parts = {key: part for key, part in (received_parts or {}).items() if key in parts}
+        received_parts = {key: part for key, part in received_parts.items() if key in parts}
     elif type(sent) is not type(received) and not _may_replace(sent, received, declared, fitting):
         raise ValueError(f"{where} would arrive as {type(received).__name__}, not {type(sent).__name__}")
     if isinstance(sent, abc.Set) and isinstance(received, abc.Set):
@@ -154,11 +161,17 @@ def check_same(hint: Any, sent: Any, received: Any, where: str, allows_plain: bo
         # A NaN, or a time in the hour that daylight saving repeats, is not equal to its own copy.
         has_same_text = isinstance(sent, Decimal | datetime) and str(sent) == str(received)
         is_comparable = any("__eq__" in vars(base) for base in type(sent).__mro__[:-1])
-        if is_comparable and sent != received and not has_same_text:
+        loses_zone = isinstance(sent, time) and sent.tzinfo and not received.tzinfo
+        if loses_zone or (is_comparable and sent != received and not has_same_text):
             raise ValueError(f"{where} would arrive as a different {type(sent).__name__}")
     elif parts.keys() != received_parts.keys():
         raise ValueError(f"{where} would arrive with different keys")
     else:
+        if isinstance(sent, dict) and isinstance(received, dict):
+            key_hints = tuple(next(iter(get_args(each)), Any) for each in declared) or Any
+            received_keys = {key: key for key in received}
+            for key in parts:
+                check_same(key_hints, key, received_keys[key], f"a key of {where}", allows_plain)
         for key, part in parts.items():
             hints = tuple(_hint_of_part(each, key) for each in declared or [type(received)])
             check_same(hints, part, received_parts[key], f"{where}[{key!r}]", allows_plain)
@@ -167,6 +180,9 @@ def check_same(hint: Any, sent: Any, received: Any, where: str, allows_plain: bo
 def _may_replace(sent: object, received: object, declared: list[Any], fitting: list[Any]) -> bool:
     """Returns whether a value may arrive as another class. The lists have the hints that each value fits."""
     if is_dataclass(sent) or hasattr(sent, "model_dump") or any(each not in declared for each in fitting):
+        return False
+    # Two enums or two named tuples can be equal, although they mean different things.
+    if all(isinstance(each, Enum) or hasattr(each, "_fields") for each in (sent, received)):
         return False
     if isinstance(sent, type(received)):
         # Such as Django's SafeString. An enum loses its name, so the hint must ask for its value.

@@ -88,7 +88,9 @@ def broker_urls(urls: str | Sequence[str] | None) -> list[str]:
         urls = os.environ.get("MILLRACE_URL") or "http://127.0.0.1:9644"
     result = [url.strip().rstrip("/") for url in (urls.split(",") if isinstance(urls, str) else urls)]
     if any("@" in url for url in result):
-        raise InvalidRequestError("a broker URL contains credentials: pass username and password instead")
+        raise InvalidRequestError(
+            "a broker URL contains credentials: pass them as the option token, or username and password"
+        )
     if not result or not all(map(_is_base_url, result)):
         raise InvalidRequestError("invalid broker URL: use the form http://HOST:PORT or https://HOST:PORT")
     return result

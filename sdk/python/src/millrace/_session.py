@@ -1,6 +1,7 @@
 """The resources that a client cannot share between event loops or processes."""
 
 import asyncio
+import queue
 import socket
 import ssl
 import threading
@@ -60,14 +61,17 @@ def _is_green() -> bool:
 
 class _BlockingLane:
     def __init__(self, size: int) -> None:
-        # gevent can patch sockets but not threads. A native semaphore would then block its holders too.
-        self._free = (import_module("gevent.lock") if _is_green() else threading).Semaphore(size)
+        # Unlike a semaphore, this queue has no lock that a signal handler could find held, or leave so.
+        # gevent can patch sockets but not threads. A native queue would then block the lane's users too.
+        self._free = import_module("gevent.queue").Queue() if _is_green() else queue.SimpleQueue()
+        for _ in range(size):
+            self._free.put(None)
 
     async def __aenter__(self) -> None:
-        self._free.acquire()
+        self._free.get()
 
     async def __aexit__(self, *_: object) -> None:
-        self._free.release()
+        self._free.put(None)
 
 
 class BlockingSession(_BaseSession):

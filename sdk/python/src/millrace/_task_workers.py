@@ -18,26 +18,20 @@ from ._worker import AsyncWorker, Pool
 from .errors import InvalidRequestError, NotFoundError
 
 AnyTask = Task[..., Any]
-# The broker's limit for one worker.
-_NAMES_MAX = 1000
 
 
 def task_workers(
-    tasks: Sequence[AnyTask], options: WorkerOptions, pool: Pool | None = None, selected: Collection[str] = ()
+    tasks: Sequence[AnyTask], selected: Collection[str], options: WorkerOptions, pool: Pool | None = None
 ) -> list[AsyncWorker]:
-    """Creates workers that together run at most `concurrency` jobs. Rejects ambiguous names.
+    """Creates workers for the `selected` queues, which together run at most `concurrency` jobs.
 
-    `selected` names the queues. Default: those of the tasks. Each worker also runs the tasks of other
-    queues, because `options` can send a call to any queue.
+    A queue runs only the tasks that name it, so that permission to write to it reaches no others.
+    Rejects ambiguous names.
     """
-    queues: dict[tuple[object, str], dict[str, AnyTask]] = defaultdict(dict)
+    queues: dict[object, dict[str, AnyTask]] = defaultdict(dict)
     schedules: dict[object, object] = {}
-    namesakes: dict[tuple[object, str], list[AnyTask]] = defaultdict(list)
-    for task in tasks:
+    for task in [each.options(queue=queue) for each in tasks for queue in each._queues if queue in selected]:
         cluster: object = task._client._transport.identity
-        namesakes[cluster, task.name].append(task)
-        if selected and task.queue not in selected:
-            continue
         if not _is_same(task, queues[cluster, task.queue].setdefault(task.name, task)):
             raise InvalidRequestError(
                 f"two tasks in queue {task.queue} have the name {task.name}: rename one, or pass name=NAME"
@@ -45,14 +39,8 @@ def task_workers(
         for name, settings in task._schedules:
             if schedules.setdefault((cluster, name), settings) != settings:
                 raise InvalidRequestError(f"two schedules have the name {name}: rename one")
-    undeclared = sorted({*selected} - {task.queue for task in tasks})
-    for (cluster, name), (task, *others) in namesakes.items():
-        if all(_is_same(task, other) for other in others):
-            for queue in [queue for each, queue in queues if each == cluster] + undeclared:
-                if len(queues[cluster, queue]) < _NAMES_MAX:
-                    queues[cluster, queue].setdefault(name, task.options(queue=queue))
-    if missing := {*undeclared} - {queue for _, queue in queues}:
-        raise InvalidRequestError(f"no task can run in queue {min(missing)}: import your tasks first")
+    if selected and not queues:
+        raise InvalidRequestError(f"no task has the queue {min(selected)}: import your tasks first")
     pool = pool or Pool()
     return [_worker(list(by_name.values()), options, pool) for by_name in queues.values()]
 

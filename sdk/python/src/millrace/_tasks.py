@@ -4,7 +4,7 @@ import copy
 import inspect
 import re
 import sys
-from collections.abc import Callable, Coroutine, Iterator, Mapping
+from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from functools import update_wrapper
@@ -72,14 +72,20 @@ class Task(Generic[P, R]):
     """A function that workers can run as a job. Create it with `@client.task`. A call runs it directly."""
 
     def __init__(
-        self, client: "TaskDeclarations", function: Callable[P, R], name: str, queue: str, options: JobOptions
+        self,
+        client: "TaskDeclarations",
+        function: Callable[P, R],
+        name: str,
+        queues: Sequence[str],
+        options: JobOptions,
     ) -> None:
         check_names(options, JobOptions)
         update_wrapper(self, function)
         self.name = name
         """The name of the task's jobs."""
-        self.queue = queue
-        """The name of the task's queue."""
+        self.queue = queues[0]
+        """The name of the queue that receives the task's calls."""
+        self._queues = queues
         self._client = client
         self._jobs = AsyncJobs(client._transport)
         self._function = function
@@ -102,9 +108,12 @@ class Task(Generic[P, R]):
     ) -> Self:
         """Returns this task with options of `jobs.enqueue`, as in `task.options(delay=60).enqueue(7)`.
 
-        With `queue`, a worker must run that queue, as with `millrace-worker -Q NAME`.
+        `queue` must be one of those in the task's decorator. Otherwise, this raises `InvalidRequestError`.
         """
         check_names(options, JobOptions)
+        if queue not in (None, *self._queues):
+            advice = f"pass queue={[*self._queues, queue]} to its decorator"
+            raise InvalidRequestError(f"task {self.name} cannot run in queue {queue}: {advice}")
         task = copy.copy(self)
         if queue not in (None, self.queue):
             task.queue, task._schedules = str(queue), []
@@ -300,7 +309,7 @@ class TaskDeclarations:
         /,
         *,
         name: str | None = None,
-        queue: str = DEFAULT_QUEUE,
+        queue: str | Sequence[str] = DEFAULT_QUEUE,
         **options: Unpack[JobOptions],
     ) -> Callable[[Callable[P, T]], Task[P, T]]: ...
     def task(
@@ -309,18 +318,21 @@ class TaskDeclarations:
         /,
         *,
         name: str | None = None,
-        queue: str = DEFAULT_QUEUE,
+        queue: str | Sequence[str] = DEFAULT_QUEUE,
         **options: Unpack[JobOptions],
     ) -> Any:
         """Turns a synchronous or async function into a `Task`. Sends no request.
 
         `name` identifies the task in its queue. Default: `module.function`. `options` are the defaults for
-        its jobs, such as `retry` and `timeout`.
+        its jobs, such as `retry` and `timeout`. If `queue` is a list, a call goes to the first, unless
+        `Task.options` chooses another.
         """
         check_names(options, JobOptions)
+        if not (queues := [queue] if isinstance(queue, str) else list(queue)):
+            raise InvalidRequestError("the list of queues is empty: pass at least one")
 
         def declare(function: Callable[P, T]) -> Task[P, T]:
-            task = Task(self, function, name or _name_of(function), queue, options)
+            task = Task(self, function, name or _name_of(function), queues, options)
             declared_tasks.append(task)
             return task
 

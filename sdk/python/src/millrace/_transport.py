@@ -264,7 +264,10 @@ class Transport:
 
     def _describe_outage(self) -> str:
         causes = "; ".join(f"{url} ({self._causes.get(url, 'not tried')})" for url in self._urls)
-        return f"no broker completed the request: {causes}"
+        # The Kafka listener and a TLS listener close the connection.
+        was_closed = not self._has_response and re.search("Remote|ConnectionReset", causes)
+        advice = "; check that this is the HTTP port, and whether it needs https" if was_closed else ""
+        return f"no broker completed the request: {causes}{advice}"
 
 
 def _read(response: Response, required_field: str | None) -> JsonObject | _Failure:

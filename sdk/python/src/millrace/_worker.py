@@ -317,7 +317,7 @@ class AsyncWorker(AsyncRunner):
                 self._report_error(LeaseLostError(detail))
             is_stopped = action in ("abandon", "release") and "safe_to_repeat" not in (attempt.outcome or {})
             if attempt.job.at_most_once and action != "fail" and (is_stopped or status == "lease-lost"):
-                detail = f"the job runs at most once, and {attempt.lease.reason or 'its lease was lost'}"
+                detail = f"the job may not start again, and {attempt.lease.reason or 'its lease was lost'}"
                 log_failure(attempt.job, LeaseLostError(detail), is_final=True)
             attempt.lease.close()
             self._attempts.discard(attempt)

@@ -105,7 +105,7 @@ def job_body(job: NewJob, index: int = 0) -> JsonObject:
         deduplication_id=as_text(job.deduplication_id),
         timeout_ms=None if job.timeout is None else milliseconds(job.timeout),
         name=job.name,
-        run_at=None if run_at is None else _run_at(run_at),
+        run_at=None if run_at is None else _run_at(run_at, "run_at" if job.run_at else "delay"),
         retry=settings_body(job.retry),
         debounce=bool(job.debounce) or None,
         group=as_text(job.group),
@@ -131,12 +131,12 @@ def job_body(job: NewJob, index: int = 0) -> JsonObject:
     return {name: value for name, value in body.items() if name == "payload" or value != 0}
 
 
-def _run_at(time: datetime) -> str:
+def _run_at(time: datetime, option: str) -> str:
     """Returns the text that JavaScript has for the same time."""
     is_aware = isinstance(time, datetime) and time.utcoffset() is not None
-    require(is_aware, "run_at", time, "a datetime with a time zone")
+    require(is_aware, option, time, "a datetime with a time zone")
     latest = datetime.now(timezone.utc) + timedelta(milliseconds=_DELAY_MS[1])
-    require(time <= latest, "run_at", time, "a time at most 366 days from now")
+    require(time <= latest, option, time, "a time at most 366 days from now")
     time = max(time, datetime.fromtimestamp(0, timezone.utc))
     return time.astimezone(timezone.utc).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 

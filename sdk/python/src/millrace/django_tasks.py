@@ -146,7 +146,7 @@ class MillraceBackend(_BaseBackend):  # type: ignore[misc]
         function = run_async if iscoroutinefunction(task.func) else run
         options: JobOptions = {"priority": _priority(task.priority)}
         options |= self.options.get("tasks", {}).get(task.module_path, {})
-        return Task(get_client(), function, task.module_path, task.queue_name, options)
+        return Task(get_client(), function, task.module_path, [task.queue_name], options)
 
     def _run(self, task: Any, args: Sequence[object], kwargs: Mapping[str, object]) -> object:
         job, now = current_job(), timezone.now()

@@ -114,9 +114,8 @@ class _Run:
         work = handler.get(job.name or "") if isinstance(handler, Mapping) else handler
         self.hooks, self.is_async = Hooks(), inspect.iscoroutinefunction(work)
         tasks = [] if work else [*declared_tasks, *backend_tasks()]
-        # The last match wins, so a task of the job's own queue has precedence.
-        for task in sorted(tasks, key=lambda task: task.queue == job.queue):
-            if task.name == job.name:
+        for task in tasks:
+            if task.name == job.name and job.queue in task._queues:
                 work, self.hooks, self.is_async = task._run, task._client._hooks, task._is_async
         if work is None:
             raise AssertionError(
