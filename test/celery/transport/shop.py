@@ -3,6 +3,7 @@
 import ctypes
 import json
 import os
+import sys
 import time
 from pathlib import Path
 
@@ -52,6 +53,15 @@ def create_app(settings):
             file.write(f"{label}\n")
         while until and not Path(until).exists():
             time.sleep(0.02)
+
+    @app.task(shared=False, name="hold_and_retry", bind=True)
+    def hold_and_retry(self, *args):
+        hold(*args)
+        raise self.retry(countdown=86_400)
+
+    @app.task(shared=False, name="end_greenlet")
+    def end_greenlet():
+        raise sys.modules["greenlet"].GreenletExit
 
     app.task(shared=False, name="hold")(hold)
     app.task(shared=False, name="hold_late", acks_late=True)(hold)

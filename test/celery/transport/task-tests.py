@@ -2,13 +2,17 @@
 
 import os
 import signal
+import ssl
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
+import httpx
 import pytest
 from celery import chord
 from celery.exceptions import TaskRevokedError
-from conftest import eventually
+from conftest import CONFIG, eventually
 
 from millrace import InvalidRequestError, PayloadTooLargeError
 
@@ -103,6 +107,57 @@ def test_retries_with_the_same_task_id_never_replace_each_other(shop):
         list(threads.map(publish, range(160)))
 
     assert shop.states()[20:] == ["delayed"] * 160
+
+
+def test_revoke_cancels_jobs_whose_bodies_the_caller_may_not_decode(shop):
+    ids = [shop.send("echo", countdown=DAY, serializer="pickle").id for _ in range(2)]
+    shop.app.conf.accept_content = ["json"]
+    shop.app.control.broadcast("terminate", arguments={"signal": "TERM", "task_id": ids})
+    assert shop.states() == ["cancelled"] * 2
+
+
+def test_a_task_that_publishes_waits_until_a_proxy_stops_failing(shop):
+    statuses = [500, 404, 502, 521] * 2
+    options = CONFIG["options"]
+    upstream = httpx.Client(
+        base_url=CONFIG["url"].split(",")[0],
+        verify=ssl.create_default_context(cafile=options.get("ca_file")),
+        timeout=None,
+    )
+
+    class Proxy(BaseHTTPRequestHandler):
+        def do_POST(self):
+            body = self.rfile.read(int(self.headers.get("content-length", 0)))
+            if self.path.endswith("/jobs") and statuses:
+                response = httpx.Response(statuses.pop(), content=b"")
+            else:
+                headers = {name: value for name, value in self.headers.items() if name.lower() != "host"}
+                response = upstream.request(self.command, self.path, content=body, headers=headers)
+            self.send_response(response.status_code)
+            self.end_headers()
+            self.wfile.write(response.content)
+
+        do_GET = do_PUT = do_POST
+
+    echo = shop.app.tasks["echo"]
+    chained, retried = (echo.s(7) | echo.s()).delay(), shop.send("flaky", 0)
+    with ThreadingHTTPServer(("127.0.0.1", 0), Proxy) as proxy:
+        threading.Thread(target=proxy.serve_forever, daemon=True).start()
+        url = f"http://127.0.0.1:{proxy.server_port}"
+        shop.configure({"routing": False, "retry_timeout": 0}, broker_url=url, task_publish_retry=False)
+        shop.worker()
+        try:
+            assert (chained.get(60), retried.get(60), statuses) == (7, 2, [])
+        finally:
+            proxy.shutdown()
+
+
+def test_the_statistics_of_a_worker_omit_its_credentials(shop):
+    shop.configure({"token": "secret"})
+    connection = shop.app.connection()
+    assert connection.transport.lease == connection.info()["transport_options"]["lease"]
+    assert "secret" not in str(connection.info())
+    assert connection.clone().transport.broker.options["token"] == "secret"
 
 
 def test_an_eta_without_a_time_zone_is_in_utc_and_protocol_1_makes_jobs(shop):

@@ -6,6 +6,7 @@ import signal
 import socket
 import subprocess
 import sys
+import threading
 from contextlib import suppress
 from urllib.request import urlopen
 
@@ -60,8 +61,9 @@ def test_a_prefetched_task_does_not_start_while_the_state_of_its_lease_is_unknow
     assert shop.starts() == ["running"]
 
 
-def test_a_task_that_exits_fails_its_job(shop):
-    shop.send("leave")
+@pytest.mark.parametrize("name", ["leave", *(["end_greenlet"] if CONFIG["pool"] == "gevent" else [])])
+def test_a_task_that_exits_fails_its_job(shop, name):
+    shop.send(name)
     shop.worker()
     eventually(lambda: shop.states() == ["failed"])
 
@@ -103,6 +105,39 @@ def test_a_file_in_the_working_directory_does_not_hide_a_standard_module(shop):
     (shop.directory / "email.py").touch()
     shop.celery("--workdir", str(shop.directory), "worker", "--pool", CONFIG["pool"], "--without-mingle")
     assert shop.send("echo", 1).get(60) == 1
+
+
+@pytest.mark.skipif(CONFIG["pool"] == "solo", reason="this pool reads no commands during a task")
+def test_a_task_that_is_revoked_while_it_runs_leaves_no_retry_or_next_step(shop):
+    retrying = shop.hold("retrying", "hold_and_retry")
+    step = shop.app.tasks["echo"].si().set(countdown=86_400)
+    shop.hold("first", link=step.clone(task_id=f"step of {shop.prefix}"))
+    shop.worker(concurrency=2)
+    eventually(lambda: len(shop.starts()) == 2)
+    shop.app.control.revoke([retrying.id, f"step of {shop.prefix}"], reply=True, limit=1, timeout=60)
+
+    shop.let_go()
+
+    eventually(lambda: shop.states() == ["cancelled", "completed", "cancelled", "cancelled"])
+    eventually(lambda: retrying.state == "REVOKED")
+
+
+@pytest.mark.skipif("token" not in CONFIG["options"], reason="needs an API key")
+def test_a_worker_hides_its_key_and_goes_on_without_a_queue_that_it_may_not_read(shop):
+    # The key covers only the names that start with `shop-`.
+    shop.configure({"queue_name_prefix": "shop"}, worker_enable_remote_control=False)
+    result = shop.send("echo", 1, queue=f"-{shop.prefix}")
+    worker = shop.celery(
+        "worker", "--pool", CONFIG["pool"], "-c1", f"--queues=-{shop.prefix},forbidden", stderr=subprocess.PIPE
+    )
+    assert any(b"cannot consume queue shopforbidden" in line for line in worker.stderr)
+    assert (result.get(60), shop.send("echo", 2, queue=f"-{shop.prefix}").get(60)) == (1, 2)
+    assert shop.worker("--queues", "forbidden").wait(60) == 1
+
+    shop.configure()
+    shop.worker()
+    statistics = eventually(lambda: shop.app.control.inspect(limit=1).stats())
+    assert CONFIG["options"]["token"] not in json.dumps(statistics)
 
 
 def test_remote_control_and_broadcasts(shop):
@@ -150,6 +185,9 @@ def test_the_rpc_result_backend(shop, is_persistent):
     shop.worker()
     eventually(polled.ready)
     assert (polled.result, awaited.get(60)) == (1, 2)
+    # The backend never closes its consumer. In a web server, each thread or greenlet has one.
+    eventually(lambda: all(thread.name != "millrace" for thread in threading.enumerate()))
+    assert shop.send("echo", 3).get(60) == 3
 
 
 def test_flower_shows_workers_and_tasks(shop):

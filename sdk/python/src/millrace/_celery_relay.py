@@ -46,7 +46,7 @@ from ._request import backoff, is_transient, path
 from ._runner import AsyncRunner
 from ._services import AsyncQueues
 from ._transport import Transport
-from .errors import MillraceError, QueueNotFoundError
+from .errors import MillraceError, PermissionDeniedError, QueueNotFoundError
 
 # After the worker has exited or closed its connection: the time for the last reports.
 FLUSH_SECONDS = 5
@@ -89,6 +89,7 @@ class _Relay(AsyncRunner):
         """The number of takes whose outcome is unknown."""
         self._turn = asyncio.Lock()
         self._failing: set[str] = set()
+        self._denied: set[str] = set()
         self._is_closed = False
         self._loops: set[asyncio.Task[None]] = set()
 
@@ -154,11 +155,20 @@ class _Relay(AsyncRunner):
         while True:
             await self._until(lambda: self._free_slots(queue))
             began_at = time.monotonic()
-            if is_empty:
-                response, _ = await self._send(queue, "take", lambda: {"owner": self._owner, **wait})
-                is_empty = not response["available"]
-            elif is_empty := await self._take(queue):
-                await asyncio.sleep(began_at + _LINGER_SECONDS - time.monotonic())
+            try:
+                if is_empty:
+                    response, _ = await self._send(queue, "take", lambda: {"owner": self._owner, **wait})
+                    is_empty = not response["available"]
+                elif is_empty := await self._take(queue):
+                    await asyncio.sleep(began_at + _LINGER_SECONDS - time.monotonic())
+            except PermissionDeniedError as error:
+                # One `add_consumer` with a wrong name must not stop every worker.
+                self._denied.add(queue)
+                if self._consumed and self._denied >= {*self._consumed}:
+                    raise
+                self._write(warning=f"cannot consume queue {queue}; retrying in {self._duration} s: {error}")
+                await asyncio.sleep(self._duration)
+                self._denied.remove(queue)
 
     async def _take(self, queue: str) -> bool:
         """Returns whether the queue had fewer jobs than there are free slots."""

@@ -50,6 +50,8 @@ class Policy:
     """Additional request headers."""
     required_field: str | None = None
     """A success without this field comes from another server, and must not grant a lease."""
+    retries_proxy_errors: bool = False
+    """If true, a 404 or any 5xx from a proxy counts as an outage, as a 502 always does."""
 
 
 def path(template: str, /, *names: str, **query: object) -> str:

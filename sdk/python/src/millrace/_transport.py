@@ -180,9 +180,12 @@ class Transport:
             try:
                 outcome = await self._attempt(url, request, timeout, route, policy)
             except MillraceError as error:
-                if is_foreign(error):
-                    self._move_on_from(index)
-                raise
+                if not is_foreign(error):
+                    raise
+                self._move_on_from(index)
+                if not (policy.retries_proxy_errors and error.status in (404, *range(500, 600))):
+                    raise
+                outcome = _Failure(error)
             if not isinstance(outcome, _Failure):
                 self._current = index
                 self._causes.pop(url, None)

@@ -2,14 +2,17 @@
 
 import hashlib
 import logging
+import math
 import re
 import threading
 from collections import defaultdict, deque
 from collections.abc import Iterator
 from contextlib import suppress
+from dataclasses import replace
 from itertools import chain
 from typing import Any
 
+from celery import _state
 from kombu.utils import json as kombu_json
 
 from .._bridge import block_on, process_key
@@ -46,6 +49,10 @@ class Broker:
         )
 
     def call(self, method: str, target: str, body: object = None, policy: Policy = Policy()) -> JsonObject:  # noqa: B008
+        """A task waits out an outage. Otherwise, it would lose its retry or the rest of its chain."""
+        task = _state.get_current_worker_task()
+        timeout = math.inf if task and not task.request.is_eager else policy.retry_timeout
+        policy = replace(policy, retry_timeout=timeout, retries_proxy_errors=True)
         return block_on(self._transport.call(method, target, body, policy))
 
     def job_queue(self, queue: str) -> str:

@@ -1,5 +1,6 @@
 """Kombu's interface. A task is a job, and a transient message is a record in a topic."""
 
+import math
 import selectors
 import time
 from collections.abc import Callable
@@ -13,10 +14,11 @@ from celery.app.task import Context
 from celery.worker.consumer.mingle import Mingle
 from kombu import serialization
 from kombu.common import maybe_declare
-from kombu.exceptions import ChannelError
+from kombu.exceptions import ChannelError, SerializationError, SerializerNotInstalled
 from kombu.transport import TRANSPORT_ALIASES, virtual
 
 from .._codec import JsonObject, seconds
+from .._lease import LONG_POLL_SECONDS_MAX
 from .._options import ClientOptions
 from .._request import Policy
 from ..errors import InvalidRequestError, PermissionDeniedError, UnavailableError
@@ -118,20 +120,24 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         message["properties"]["delivery_info"].update(exchange=exchange, routing_key=routing_key)
 
     def _apply_command(self, message: Any) -> None:
-        """Does for a task that waits in the broker what a worker does when it discards a revoked task."""
         command = serialization.loads(
             message.body, message.content_type, message.content_encoding, force=True
         )
-        if command.get("method") != "revoke":
-            return
-        ids = command["arguments"]["task_id"]
-        for payload in self._broker.cancel_scheduled(list(ids) if isinstance(ids, list | tuple) else [ids]):
-            task = self.Message(payload, channel=self)
-            *_, embedded = serialization.loads(
-                task.body, task.content_type, task.content_encoding, accept=self.connection.accepted_content
-            )
+        if command.get("method") in ("revoke", "terminate"):
+            ids = command["arguments"]["task_id"]
+            self.revoke_scheduled(list(ids) if isinstance(ids, list | tuple) else [ids])
+
+    def revoke_scheduled(self, task_ids: list[str]) -> None:
+        """Does for tasks that wait in the broker what a worker does when it discards a revoked task."""
+        app = self.connection.app
+        for payload in self._broker.cancel_scheduled(task_ids):
+            task, embedded = self.Message(payload, channel=self), {}
+            # Only the body names the task's chord. This process may not be allowed to decode it.
+            with suppress(SerializationError, SerializerNotInstalled):
+                task.accept = serialization.prepare_accept_content(app.conf.accept_content)
+                *_, embedded = task.decode()
             request = Context({**task.properties, **task.headers, **embedded})
-            self.connection.app.backend.mark_as_revoked(request.id, "revoked", request=request)
+            app.backend.mark_as_revoked(request.id, "revoked", request=request)
 
     def basic_consume(
         self, queue: str, no_ack: bool, callback: Callable[[Any], object], consumer_tag: str, **_: object
@@ -245,6 +251,9 @@ class Transport(virtual.Transport):  # type: ignore[misc]
     def __init__(self, client: Any, **kwargs: object) -> None:
         super().__init__(client, **kwargs)
         options = client.transport_options
+        # `celery inspect stats` sends this information to every reader of the topic for replies.
+        info, public = client.info, {name: options[name] for name in options.keys() - {"token", "password"}}
+        client.info = lambda: {**info(), "transport_options": public}
         # The SDK fails over between the URLs. Kombu would replace the transport when it switches to the next.
         self._urls, client.cycle = ",".join(dict.fromkeys(client.alt or [client.hostname or ""])), None
         known = {name: options[name] for name in ClientOptions.__annotations__.keys() & options.keys()}
@@ -270,10 +279,6 @@ class Transport(virtual.Transport):  # type: ignore[misc]
         ]
         return next((app for app in apps if self.client.hostname in str(app.conf.broker_write_url)), apps[0])
 
-    @property
-    def accepted_content(self) -> object:
-        return serialization.prepare_accept_content(self.app.conf.accept_content)
-
     def as_uri(self, uri: str, include_password: bool = False, mask: str = "**") -> str:
         """The URLs have no credentials, which are options."""
         return self._urls
@@ -285,12 +290,14 @@ class Transport(virtual.Transport):  # type: ignore[misc]
 
     def register_with_event_loop(self, connection: object, hub: Any) -> None:
         self._hub = hub
-        for source in self._sources:
-            hub.add_reader(source.socket, source.deliver)
+        sources, self._sources = self._sources, []
+        for source in sources:
+            self.watch(source)
 
     def watch(self, source: Source) -> None:
         self._sources.append(source)
         if self._hub:
+            source.read_until(math.inf)
             self._hub.add_reader(source.socket, source.deliver)
 
     def unwatch(self, source: Source) -> None:
@@ -300,14 +307,16 @@ class Transport(virtual.Transport):  # type: ignore[misc]
 
     def drain_events(self, connection: object, timeout: float | None = None) -> None:
         """Delivers at least one message, or raises `TimeoutError`."""
-        deadline = None if timeout is None else time.monotonic() + timeout
+        deadline = time.monotonic() + (math.inf if timeout is None else timeout)
         self.has_delivered = False
         while not self.has_delivered:
+            turn_end = min(deadline, time.monotonic() + LONG_POLL_SECONDS_MAX)
             with selectors.DefaultSelector() as selector:
                 for source in self._sources:
+                    source.read_until(turn_end)
                     selector.register(source.socket, selectors.EVENT_READ, source)
-                ready = selector.select(None if deadline is None else deadline - time.monotonic())
-            if not ready:
+                ready = selector.select(turn_end - time.monotonic())
+            if not ready and turn_end == deadline:
                 raise TimeoutError
             for key, _ in ready:
                 if key.data in self._sources:

@@ -6,6 +6,7 @@ Kombu tells a transport only that a message was acknowledged. Celery does that b
 
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 from functools import cache
 from typing import Any
 
@@ -155,12 +156,25 @@ def _tracking(base: Any) -> type:
             if isinstance(outcome, ExceptionInfo):
                 # A task in a thread raised `SystemExit` or the like. Celery cannot unpack this outcome.
                 return self.on_failure(outcome)
-            has_failed, value, _ = outcome
+            has_failed, value, runtime = outcome
+            self._revoke_successors()
             if has_failed:
                 self._record_exception(value)
+            elif runtime is None:
+                self.message.delivery.record(_failed("GreenletExit", "the task's greenlet was killed"))
             else:
                 self.message.delivery.record(_completed("SUCCESS", result=str(value)[:_RESULT_LENGTH_MAX]))
             return super().on_success(outcome, **kwargs)
+
+        def _revoke_successors(self) -> None:
+            """Cancels the retry or next step that this task has published after it was revoked."""
+            if not state.revoked:
+                return
+            with suppress(AttributeError, TypeError):  # The message may be malformed.
+                steps = [*(self._context.chain or ())[-1:], *(self._context.callbacks or ())]
+                ids = [self.id, *(step.get("options", {}).get("task_id") for step in steps)]
+                if revoked := [each for each in ids if each in state.revoked]:
+                    threading.Thread(target=self.message.channel.revoke_scheduled, args=[revoked]).start()
 
         def on_failure(self, info: Any, *args: object, **kwargs: object) -> object:
             self._record_exception(info)

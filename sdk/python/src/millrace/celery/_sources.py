@@ -37,13 +37,19 @@ class Source(ABC):
         self.socket, self._peer = socket.socketpair()
         self.socket.setblocking(False)
 
+    def read_until(self, deadline: float) -> None:  # noqa: B027
+        """Keeps receiving messages until at least this time on the monotonic clock."""
+
     @abstractmethod
     def deliver(self) -> None:
         """Delivers what has arrived. Raises the error that has ended the source, if any."""
 
 
 class Subscription(Source):
-    """A transient queue: a thread reads a topic, and keeps the messages that the queue's bindings select."""
+    """A transient queue: a thread reads a topic, and keeps the messages that the queue's bindings select.
+
+    The thread runs only on demand, because the `rpc://` backend never closes its consumers.
+    """
 
     def __init__(
         self,
@@ -55,13 +61,20 @@ class Subscription(Source):
     ) -> None:
         super().__init__()
         self._broker, self._key, self._consume = broker, (topic, queue), consume
-        self._is_closed = False
         self._error: Exception = errors.MillraceError("the subscription has ended")
         self._messages: deque[tuple[str, Any]] = deque()
-        offset = broker.start_offset(topic, queue)
-        threading.Thread(
-            target=self._read, args=[topic, offset, selects], name="millrace", daemon=True
-        ).start()
+        self._offset = broker.start_offset(topic, queue)
+        self._selects = selects
+        self._lock = threading.Lock()
+        self._deadline = 0.0
+        self._is_reading = False
+
+    def read_until(self, deadline: float) -> None:
+        with self._lock:
+            self._deadline = max(self._deadline, deadline)
+            if not self._is_reading:
+                self._is_reading = True
+                threading.Thread(target=self._read, name="millrace", daemon=True).start()
 
     def deliver(self) -> None:
         """Delivers one message, because Kombu's callers count calls to apply their `limit`."""
@@ -74,25 +87,29 @@ class Subscription(Source):
         self._consume(message)
 
     def close(self) -> None:
-        self._is_closed = True
+        self._deadline = 0
         self.socket.close()
+        self._peer.close()
 
-    def _read(self, topic: str, offset: str, selects: Callable[[Any], bool]) -> None:
+    def _read(self) -> None:
         delays = backoff()
-        with self._peer:
-            while not self._is_closed:
-                try:
-                    messages, offset = self._broker.read(topic, offset, LONG_POLL_SECONDS_MAX)
-                    for each in messages:
-                        if selects(each[1]):
-                            self._messages.append(each)
-                            # The socket holds a few hundred single writes, which limits the backlog.
-                            self._peer.sendall(b"m")
-                except Exception as error:
-                    if not (isinstance(error, errors.MillraceError) and is_transient(error)):
-                        self._error = error
-                        return
-                    time.sleep(next(delays))
+        while True:
+            try:
+                messages, self._offset = self._broker.read(self._key[0], self._offset, LONG_POLL_SECONDS_MAX)
+                for each in messages:
+                    if self._selects(each[1]):
+                        self._messages.append(each)
+                        # The socket holds a few hundred single writes, which limits the backlog.
+                        self._peer.sendall(b"m")
+            except Exception as error:
+                if not (isinstance(error, errors.MillraceError) and is_transient(error)):
+                    self._error = error
+                    return self._peer.close()
+                time.sleep(next(delays))
+            with self._lock:
+                if time.monotonic() > self._deadline:
+                    self._is_reading = False
+                    return
 
 
 class Jobs(Source):
