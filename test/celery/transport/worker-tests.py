@@ -185,9 +185,10 @@ def test_the_rpc_result_backend(shop, is_persistent):
     shop.worker()
     eventually(polled.ready)
     assert (polled.result, awaited.get(60)) == (1, 2)
+    assert shop.send("echo", 3).get(60) == 3
     # The backend never closes its consumer. In a web server, each thread or greenlet has one.
     eventually(lambda: all(thread.name != "millrace" for thread in threading.enumerate()))
-    assert shop.send("echo", 3).get(60) == 3
+    assert shop.send("echo", 4).get(60) == 4
 
 
 def test_flower_shows_workers_and_tasks(shop):
