@@ -6,6 +6,7 @@ import signal
 import socket
 import sys
 import threading
+import traceback
 from concurrent.futures import ThreadPoolExecutor
 from unittest.mock import patch
 
@@ -58,6 +59,21 @@ def test_an_error_suggests_a_wrong_port_until_the_server_has_responded(server: S
         client.jobs.enqueue("mail", 1)
         with pytest.raises(UnavailableError, match=r"\)$"):
             client.jobs.enqueue("mail", 1)
+
+
+def test_the_variables_in_a_traceback_do_not_show_the_token(server: Server) -> None:
+    client = Millrace(server.url, token="hunter2", retry_timeout=0)
+    server.once = [send_and_close(b"")]
+    with pytest.raises(UnavailableError) as outage:
+        client.jobs.enqueue("mail", 1)
+    with patch("millrace._connection._read", side_effect=MemoryError), pytest.raises(MemoryError) as other:
+        client.jobs.enqueue("mail", 1)
+    for caught in (outage, other):
+        variables = [frame.f_locals for frame, _ in traceback.walk_tb(caught.tb)][1:]
+        assert "authorization" in repr(variables)
+        assert "hunter2" not in repr(variables)
+    assert server.requests[0]["authorization"] == "Bearer hunter2"
+    client.close()
 
 
 def test_a_connection_that_the_server_closed_is_not_used(server: Server) -> None:

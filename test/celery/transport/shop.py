@@ -59,6 +59,10 @@ def create_app(settings):
         hold(*args)
         raise self.retry(countdown=86_400)
 
+    @app.task(shared=False, name="connect")
+    def connect(url):
+        app.connection(url, connect_timeout=0.1).ensure_connection(max_retries=0)
+
     @app.task(shared=False, name="end_greenlet")
     def end_greenlet():
         raise sys.modules["greenlet"].GreenletExit

@@ -15,6 +15,7 @@ from celery.exceptions import TaskRevokedError
 from conftest import CONFIG, eventually
 
 from millrace import InvalidRequestError, PayloadTooLargeError
+from millrace._session import BlockingSession
 
 DAY = 86_400
 
@@ -150,6 +151,22 @@ def test_a_task_that_publishes_waits_until_a_proxy_stops_failing(shop):
             assert (chained.get(60), retried.get(60), statuses) == (7, 2, [])
         finally:
             proxy.shutdown()
+
+
+def test_a_broadcast_is_stored_once_if_its_response_is_lost(shop, monkeypatch):
+    send, lost = BlockingSession.send, []
+
+    async def lose_first_response(session, url, request, timeout):
+        response = await send(session, url, request, timeout)
+        if request.target.endswith("/records") and not lost:
+            lost.append(response.status)
+            raise httpx.ReadError("the response was lost")
+        return response
+
+    monkeypatch.setattr(BlockingSession, "send", lose_first_response)
+    shop.send("echo", queue="everyone")
+    messages, _ = shop.app.connection().transport.broker.read("celery.control", "earliest")
+    assert (lost, len(messages)) == ([200], 1)
 
 
 def test_the_statistics_of_a_worker_omit_its_credentials(shop):

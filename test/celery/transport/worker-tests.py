@@ -13,6 +13,7 @@ from urllib.request import urlopen
 import pytest
 from conftest import CONFIG, LEASE_SECONDS, eventually, relay_of
 from kombu.exceptions import OperationalError
+from kombu.serialization import register
 
 from millrace import AuthenticationError
 
@@ -219,6 +220,30 @@ def test_a_health_check_fails_without_a_broker_or_with_a_wrong_key(shop):
     shop.configure(broker_url="http://127.0.0.1:1;http://127.0.0.1:2", broker_connection_timeout=0.2)
     with pytest.raises(OperationalError, match="127.0.0.1:2"):
         shop.app.connection().ensure_connection(max_retries=1, interval_start=0)
+
+
+def test_a_broker_that_hangs_does_not_hide_the_others(shop):
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        urls = f"http://127.0.0.1:{silent.getsockname()[1]},{CONFIG['url']}"
+        shop.configure(broker_url=urls, broker_connection_timeout=2)
+        assert shop.app.connection().connect()
+
+
+def test_a_task_does_not_wait_for_another_cluster(shop):
+    result = shop.send("connect", "http://127.0.0.1:1")
+    shop.worker()
+    with pytest.raises(OperationalError):
+        result.get(60)
+
+
+def test_remote_control_works_if_the_sender_cannot_decode_its_own_commands(shop):
+    def reject(_):
+        raise ValueError("unknown certificate")
+
+    # Like Celery's signing serializer, in a process that trusts only the certificates of workers.
+    register("signed", json.dumps, reject, "application/x-signed")
+    shop.configure(task_serializer="signed")
+    shop.app.control.revoke("unknown")
 
 
 def test_events_arrive_in_order_although_their_process_has_exited(shop):

@@ -86,6 +86,7 @@ class Connection:
         unsent = memoryview(
             f"{head}content-length: {len(request.content)}\r\n\r\n".encode() + request.content
         )
+        del head  # It has the credentials, which an error tracker would find in this frame.
         # A server can reject a request and close the connection before it has read the body.
         with suppress(BrokenPipeError, ConnectionResetError):
             while unsent:

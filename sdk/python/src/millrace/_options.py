@@ -105,18 +105,26 @@ def _is_base_url(text: str) -> bool:
     return url.scheme in ("http", "https") and has_address and not url.query and not url.fragment
 
 
+class _Secret(str):
+    """Error trackers and Django's error page show the `repr` of each local variable in a traceback."""
+
+    def __repr__(self) -> str:
+        return "<hidden>"
+
+
 def authorization_headers(options: ClientOptions) -> dict[str, str]:
     token, username, password = options.get("token"), options.get("username"), options.get("password")
     if (username is None) != (password is None) or (token is not None and username is not None):
         raise InvalidRequestError("pass either token, or both username and password")
     if username is not None:
-        return {"authorization": "Basic " + base64.b64encode(f"{username}:{password}".encode()).decode()}
+        encoded = base64.b64encode(f"{username}:{password}".encode()).decode()
+        return {"authorization": _Secret(f"Basic {encoded}")}
     if token is None:
         return {}
     # httpx would quote an invalid header in its error.
     if not re.fullmatch(r"[!-~]+", token.strip()):
         raise InvalidRequestError("the token is empty or contains characters that are not printable ASCII")
-    return {"authorization": f"Bearer {token.strip()}"}
+    return {"authorization": _Secret(f"Bearer {token.strip()}")}
 
 
 def tls_context(options: ClientOptions) -> ssl.SSLContext:

@@ -1,5 +1,6 @@
 """The calls of each service, for asyncio. `_sync.py` derives the blocking forms from these."""
 
+import builtins
 import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import suppress
@@ -427,7 +428,7 @@ class AsyncJobs(FenceableService):
 
     async def enqueue_many(
         self, queue: str, jobs: Sequence[NewJob], *, idempotency_key: Key | None = None
-    ) -> list[EnqueuedJob]:
+    ) -> builtins.list[EnqueuedJob]:
         """Atomically stores up to 1,000 jobs, of 1 MiB in total. Raises the same errors as `enqueue`."""
         if not jobs:
             return []

@@ -49,11 +49,16 @@ class Broker:
         )
 
     def call(self, method: str, target: str, body: object = None, policy: Policy = Policy()) -> JsonObject:  # noqa: B008
-        """A task waits out an outage. Otherwise, it would lose its retry or the rest of its chain."""
+        """A task waits out an outage of its own broker, so that it loses no retry or step of its chain."""
         task = _state.get_current_worker_task()
-        timeout = math.inf if task and not task.request.is_eager else policy.retry_timeout
+        is_own = task and not task.request.is_eager and self.serves(task.app)
+        timeout = math.inf if is_own else policy.retry_timeout
         policy = replace(policy, retry_timeout=timeout, retries_proxy_errors=True)
         return block_on(self._transport.call(method, target, body, policy))
+
+    def serves(self, app: Any) -> bool:
+        """Returns whether a Celery application publishes to this cluster."""
+        return self.urls.split(",")[0] in re.split(r"[\s,;'\[\]()]", str(app.conf.broker_write_url))
 
     def job_queue(self, queue: str) -> str:
         """Returns the name of a Celery queue in Millrace. A hash keeps the names apart that are changed."""
@@ -128,7 +133,7 @@ class Broker:
         """Events are sent in the background, so that a worker never waits for a disk write or a failover."""
         record = {"partition": 0, "value": kombu_json.dumps(message)}
         if topic != TOPICS["topic"]:
-            self._call_topic("POST", topic, "records", record, Policy("freely"))
+            self._call_topic("POST", topic, "records", record, Policy())
             return
         events, sending = self._events[process_key()]
         events.append(record)

@@ -120,9 +120,12 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         message["properties"]["delivery_info"].update(exchange=exchange, routing_key=routing_key)
 
     def _apply_command(self, message: Any) -> None:
-        command = serialization.loads(
-            message.body, message.content_type, message.content_encoding, force=True
-        )
+        try:
+            command = serialization.loads(
+                message.body, message.content_type, message.content_encoding, force=True
+            )
+        except SerializationError:
+            return  # The command is signed, and this process does not trust its own certificate.
         if command.get("method") in ("revoke", "terminate"):
             ids = command["arguments"]["task_id"]
             self.revoke_scheduled(list(ids) if isinstance(ids, list | tuple) else [ids])
@@ -277,7 +280,7 @@ class Transport(virtual.Transport):  # type: ignore[misc]
             current_app._get_current_object(),
             *(app for app in _state._get_active_apps() if app.configured),
         ]
-        return next((app for app in apps if self.client.hostname in str(app.conf.broker_write_url)), apps[0])
+        return next((app for app in apps if self.broker.serves(app)), apps[0])
 
     def as_uri(self, uri: str, include_password: bool = False, mask: str = "**") -> str:
         """The URLs have no credentials, which are options."""
@@ -285,7 +288,10 @@ class Transport(virtual.Transport):  # type: ignore[misc]
 
     def establish_connection(self) -> object:
         """Fails if no broker responds or the credentials are wrong, as health checks expect."""
-        self.broker.call("GET", "/v1/me", policy=Policy(retry_timeout=self.client.connect_timeout))
+        # Each URL gets the timeout, so that a broker that hangs does not hide the others.
+        each = self.client.connect_timeout
+        total = each and each * (self._urls.count(",") + 1)
+        self.broker.call("GET", "/v1/me", policy=Policy(attempt_timeout=each, retry_timeout=total))
         return super().establish_connection()
 
     def register_with_event_loop(self, connection: object, hub: Any) -> None:
