@@ -226,7 +226,7 @@ def test_a_broker_that_hangs_does_not_hide_the_others(shop):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         urls = f"http://127.0.0.1:{silent.getsockname()[1]},{CONFIG['url']}"
         shop.configure(broker_url=urls, broker_connection_timeout=2)
-        assert shop.app.connection().connect()
+        assert shop.app.connection().transport.establish_connection()
 
 
 def test_a_task_does_not_wait_for_another_cluster(shop):
