@@ -1,6 +1,7 @@
 import { join } from 'node:path'
 import { describe, it } from 'vitest'
 import { createCluster, createSecurity } from '../sdk/brokers.ts'
+import { CELERY_PACKAGES } from '../support/clients/client-versions.ts'
 import { findVenvPython, installPython } from '../support/clients/python-environment.ts'
 import { testDirectory } from '../support/runtime/test-directory.ts'
 import { CELERY_VERSION, runTransportTests, startCeleryBroker } from './support.ts'
@@ -26,7 +27,9 @@ describe.skipIf(findVenvPython().missing)(
       'works with the %s pool of Celery %s',
       { timeout: 1_200_000 },
       async ([pool, version], test) => {
-        const bin = await installPython(`transport-${version}`, [`celery[redis]==${version}`, ...TOOLS])
+        // Celery 5.4 would select redis-py 5.3, which deadlocks if a result is garbage-collected during a subscription.
+        const pinned = CELERY_PACKAGES.filter((name) => !name.startsWith('celery'))
+        const bin = await installPython(`transport-${version}`, [`celery==${version}`, ...pinned, ...TOOLS])
         const { file, settings, adminAt } = await createSecurity('SASL_SSL')
         const { cluster, urls } = await createCluster(testDirectory(), settings)
         test.onTestFinished(() => cluster.killAll())
