@@ -10,9 +10,9 @@ const OLDEST_CELERY_VERSION = '5.4.0'
 const TOOLS = ['pytest==9.2.0', 'gevent==26.9.0', 'flower==2.2.0']
 /** The permissions that the guide lists, and `delete` for `celery purge`. */
 const SCOPE = [
-  ...['read', 'write', 'alter', 'delete'].map((operation) => ({ type: 'queue', operation })),
-  ...['read', 'write', 'create'].map((operation) => ({ type: 'topic', operation })),
-].map((permission) => ({ ...permission, name: 'shop-', pattern: 'prefixed' }))
+  ...['read', 'write', 'alter', 'delete'].map((operation) => ({ type: 'queue', name: 'shop-', operation })),
+  ...['read', 'write', 'create'].map((operation) => ({ type: 'topic', name: 'shop', operation })),
+].map((permission) => ({ ...permission, pattern: 'prefixed' }))
 
 describe.skipIf(findVenvPython().missing)(
   'the Kombu transport, on three brokers with TLS and an API key',

@@ -125,7 +125,7 @@ def test_a_task_that_is_revoked_while_it_runs_leaves_no_retry_or_next_step(shop)
 
 @pytest.mark.skipif("token" not in CONFIG["options"], reason="needs an API key")
 def test_a_worker_hides_its_key_and_goes_on_without_a_queue_that_it_may_not_read(shop):
-    # The key covers only the names that start with `shop-`.
+    # The key covers only the queues whose names start with `shop-`.
     shop.configure({"queue_name_prefix": "shop"}, worker_enable_remote_control=False)
     result = shop.send("echo", 1, queue=f"-{shop.prefix}")
     worker = shop.celery(
