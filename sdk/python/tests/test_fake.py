@@ -90,9 +90,9 @@ async def test_serves_an_async_client(fake: FakeBroker, client: AsyncMillrace) -
 
 def test_a_handler_knows_its_last_attempt(fake: FakeBroker) -> None:
     def handler(job: LeasedJob) -> None:
-        raise KeyError(job.last_attempt)
+        raise KeyError(job.last_attempt, job.at_most_once)
 
-    Millrace().jobs.enqueue("mail", None, retry={"attempts": 2})
+    Millrace().jobs.enqueue("mail", None, retry={"attempts": 2, "stalls": 0})
     for is_last in (False, True):
-        with pytest.raises(KeyError, match=str(is_last)):
+        with pytest.raises(KeyError, match=f"{is_last}, {is_last}"):
             fake.run_jobs("mail", handler)

@@ -74,6 +74,13 @@ it('ends the retries of a job with its last attempt', async () => {
   expect(await fake.runJobs()).toEqual([])
 })
 
+it('marks the last attempt without stalls as at-most-once, as the broker does', async () => {
+  const fake = new FakeMillrace()
+  fake.jobs.worker('a', ({ atMostOnce }) => Promise.reject(new Error(`once: ${atMostOnce}`)))
+  await fake.jobs.enqueue('a', 1, { retry: { attempts: 2, stalls: 0 } })
+  for (const isOnce of [false, true]) await expect(fake.runJobs()).rejects.toThrow(`once: ${isOnce}`)
+})
+
 it.each(['direct', 'outbox'])(
   'deduplicates %s jobs by name, and treats a negative delay as 0',
   async (kind) => {

@@ -94,7 +94,8 @@ async function runAttempt(
   job.state = 'running'
   job.attempt++
   const { payload, queue, state, result, delayMs, runAt, priority, retry, debounce, ...fields } = job
-  const [lastAttempt, atMostOnce] = [job.attempt >= attempts, attempts === 1 && stalls === 0]
+  const lastAttempt = job.attempt >= attempts
+  const atMostOnce = lastAttempt && stalls === 0
   const running = {
     ...createTestJob(JSON.parse(JSON.stringify(payload)), { ...fields, lastAttempt, atMostOnce }),
     dependencyResults: async () => parents.map((parent) => parent.result),

@@ -125,11 +125,12 @@ class _Run:
         job.state, job.attempt = "running", job.attempt + 1
         self.job, self.work = job, work
         retry = job.retry or {}
+        is_last = job.attempt >= retry.get("attempts", 3)
         fields = {
             "payload": json_copy(job.payload, "payload"),
             "token": job.attempt,
-            "last_attempt": job.attempt >= retry.get("attempts", 3),
-            "at_most_once": (retry.get("attempts"), retry.get("stalls")) == (1, 0),
+            "last_attempt": is_last,
+            "at_most_once": is_last and retry.get("stalls") == 0,
         }
         self.leased = decode(LeasedJob, {**vars(job), **fields, "_runtime": _Recorder(results)})
 

@@ -139,7 +139,7 @@ it('uses an attempt for each start if there are no stalls, and marks the last', 
   report('release', first)
   expect([...first, ...take()]).toMatchObject([
     { attempt: 1, isLastAttempt: false, isAtMostOnce: false },
-    { attempt: 2, isLastAttempt: true, isAtMostOnce: false },
+    { attempt: 2, isLastAttempt: true, isAtMostOnce: true },
   ])
   fixture.restart()
   fixture.pass(MINUTE)
