@@ -76,8 +76,9 @@ class _Child:
         self.attempt, self._returned = attempt, asyncio.Future[None]()
         self.job_count += 1
         attempt.is_started, attempt.stop_work = True, self._stop
-        send(self.writer, "run", route, attempt.body)
+        # The guard comes first, because this process can be suspended between the two writes.
         self._inform_guard()
+        send(self.writer, "run", route, attempt.body)
         return self._returned
 
     def _inform_guard(self) -> None:
