@@ -52,7 +52,7 @@ from .errors import MillraceError, PermissionDeniedError, QueueNotFoundError
 FLUSH_SECONDS = 5
 _BATCH_JOBS_MAX = 1000
 # The least time between two reports, or two takes that empty a queue. A stream of tasks then forms batches.
-_LINGER_SECONDS = 0.005
+_LINGER_SECONDS = 0.01
 
 
 @dataclass(eq=False)
