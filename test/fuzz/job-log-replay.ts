@@ -163,6 +163,7 @@ class RandomLeader {
     return {
       retry: { attempts: 1 + random.below(3), delay_ms: random.below(100), stalls: random.below(2) },
       retention_jobs: random.below(3),
+      failed_retention_jobs: random.below(3),
       deduplication_window_ms: random.below(500),
       ...(random.chance(0.3) && { concurrency: 3 }),
       ...(random.chance(0.3) && { group_concurrency: 1 }),

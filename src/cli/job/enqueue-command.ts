@@ -1,3 +1,4 @@
+import { scopedKey } from '../../../sdk/javascript/src/transport/encoding.ts'
 import { isJson } from '../../base/json-syntax.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
@@ -14,6 +15,7 @@ interface EnqueueOptions extends RetryOptions {
   readonly priority?: number
   readonly deduplicationId?: string
   readonly debounce?: boolean
+  readonly idempotencyKey?: string
   readonly timeout?: number
   readonly group?: string
   readonly dependsOn?: readonly string[]
@@ -45,11 +47,11 @@ async function enqueueBatch(
   { output, http }: HttpContext,
   queue: string,
   jobs: readonly string[],
-  debounces = false,
+  { debounce: debounces, idempotencyKey }: EnqueueOptions = {},
 ): Promise<void> {
   if (jobs.length === 0) return
   const { data } = await http.POST('/v1/queues/{queue}/job-batches', {
-    params: { path: { queue } },
+    params: { path: { queue }, header: { 'Idempotency-Key': scopedKey('job', queue, idempotencyKey) } },
     body: { jobs: [] },
     bodySerializer: () => `{"jobs":[${jobs.join()}]}`,
   })
@@ -64,8 +66,10 @@ async function enqueueBatch(
 /** Enqueues one job per line of stdin. Each chunk of input is sent at once, so a slow pipe delays no job. */
 async function enqueueLines(context: HttpContext, queue: string, options: EnqueueOptions): Promise<void> {
   const { io } = context
-  if (options.deduplicationId !== undefined)
-    throw usageError('--deduplication-id identifies one job: pass its payload as an argument')
+  if ((options.deduplicationId ?? options.idempotencyKey) !== undefined) {
+    const flag = options.deduplicationId === undefined ? '--idempotency-key' : '--deduplication-id'
+    throw usageError(`${flag} identifies one job: pass its payload as an argument`)
+  }
   if (io.isInteractive) io.log('enter one payload per line, and press Ctrl-D to finish')
   const pending: string[] = []
   const flush = () => enqueueBatch(context, queue, pending.splice(0))
@@ -95,10 +99,11 @@ async function jobEnqueue(
 ): Promise<void> {
   if (options.debounce && options.deduplicationId === undefined)
     throw usageError('--debounce requires --deduplication-id')
+  if (options.idempotencyKey === '') throw usageError('--idempotency-key cannot be empty')
   if (payload === undefined) return enqueueLines(context, queue, options)
   const job = formatJob(Buffer.from(payload), options)
   if (job === null) throw usageError(`the payload ${NOT_JSON}`)
-  await enqueueBatch(context, queue, [job], options.debounce)
+  await enqueueBatch(context, queue, [job], options)
 }
 
 /** Defines the options, help and action of `job enqueue` on a subcommand that the caller created. */
@@ -110,7 +115,11 @@ export function defineJobEnqueueCommand(command: CliCommand): void {
     .option('--delay <duration>', 'time before a worker can take the job', parseDurationMs)
     .option('--run-at <time>', 'time when a worker can take the job, such as 2027-01-31T09:00:00Z')
     .option('--priority <number>', 'priority from 0 to 9; higher runs first (default: 0)', parseNonNegative)
-    .option('--deduplication-id <id>', 'add no job if an unfinished or recent job has this ID')
+    .option('--deduplication-id <id>', 'add no job if an unfinished job has this ID')
+    .option(
+      '--idempotency-key <key>',
+      'make retries safe: for 24 hours, a repeated command with this key adds no job',
+    )
     .option('--debounce', 'replace the job with this deduplication ID, or run after it if it is running')
     .option('--timeout <duration>', "time limit of each attempt (default: the queue's)", parseDurationMs)
     .option('--group <key>', "group of the job, such as a customer, for the queue's group limits")

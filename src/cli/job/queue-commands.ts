@@ -11,7 +11,7 @@ import {
   withDefinitionOptions,
 } from '../common/http/save-definition.ts'
 import { formatFields } from '../common/io/output.ts'
-import { parseCount, parseDurationMs } from '../common/option-parsers.ts'
+import { parseCount, parseDurationMs, parseNonNegative } from '../common/option-parsers.ts'
 import { formatDuration } from '../common/time-arguments.ts'
 import { type RetryOptions, toRetry, withRetryOptions } from './retry-options.ts'
 
@@ -24,6 +24,8 @@ interface SetOptions extends RetryOptions, DefinitionOptions {
   readonly deadLetter?: string
   readonly retention?: number
   readonly retentionJobs?: number
+  readonly failedRetention?: number
+  readonly failedRetentionJobs?: number
   readonly deduplicationWindow?: number
 }
 
@@ -38,6 +40,8 @@ async function queueSet({ output, http }: HttpContext, queue: string, options: S
     dead_letter: options.deadLetter,
     retention_ms: options.retention,
     retention_jobs: options.retentionJobs,
+    failed_retention_ms: options.failedRetention,
+    failed_retention_jobs: options.failedRetentionJobs,
     deduplication_window_ms: options.deduplicationWindow,
   }
   const path = { queue }
@@ -133,15 +137,25 @@ function defineQueueSetCommand(command: CliCommand): void {
     .option('--group-concurrency <count>', 'maximum number of running jobs of each group', parseCount)
     .option('--group-rate-limit <n/window>', 'maximum attempts of each group per window', parseRateLimit)
     .option('--dead-letter <topic>', 'existing dead-letter topic for jobs that fail permanently')
-    .option('--retention <duration>', 'how long to keep a finished job (default: 7d)', parseDurationMs)
+    .option(
+      '--retention <duration>',
+      'how long to keep a completed or cancelled job (default: 7d)',
+      parseDurationMs,
+    )
     .option(
       '--retention-jobs <count>',
-      'maximum number of finished jobs to keep per state (default: 10000)',
-      parseCount,
+      'maximum number of completed jobs to keep, and of cancelled jobs (default: 10000)',
+      parseNonNegative,
+    )
+    .option('--failed-retention <duration>', 'how long to keep a failed job (default: 7d)', parseDurationMs)
+    .option(
+      '--failed-retention-jobs <count>',
+      'maximum number of failed jobs to keep (default: 10000)',
+      parseNonNegative,
     )
     .option(
       '--deduplication-window <duration>',
-      "minimum time for which a job's deduplication ID is remembered (default: 5m)",
+      'time from the enqueue during which a finished job keeps its deduplication ID (default: 0)',
       parseDurationMs,
     )
   withDefinitionOptions(command)

@@ -42,7 +42,7 @@ async function runWorker(context: HttpContext, queue: string, options: WorkerOpt
     .catch((error) => {
       if (!isTemporary(error) || error.exitCode === EXIT_UNREACHABLE) throw error
     })
-  const transport = new Transport(http.sdkOptions, io.environment, parseLeases)
+  const transport = new Transport(http.sdkOptions, io.environment, { parse: parseLeases })
   const worker = new ShellWorker(context, options, interruptSignal())
   output.info(`worker ${queue} is waiting for jobs`)
   try {
@@ -177,6 +177,8 @@ function variablesOf({
     MILLRACE_JOB_ID: id,
     MILLRACE_JOB_NAME: name,
     MILLRACE_JOB_ATTEMPT: String(attempt),
+    MILLRACE_JOB_MAX_ATTEMPTS: String(run.maxAttempts),
+    MILLRACE_JOB_ENQUEUED_AT: run.enqueuedAt,
     MILLRACE_JOB_TOKEN: String(token),
     ...(traceparent !== undefined && { TRACEPARENT: traceparent, TRACESTATE: tracestate }),
     ...(run.scheduleId !== undefined && {
@@ -216,7 +218,7 @@ export function defineWorkerCommand(command: CliCommand): void {
       'Start the worker on several hosts to share the work. Exit code 0 completes the work, and any other code fails the attempt. The error type is then "exit code N", and the last 4,000 bytes of stderr are stored as the stack.',
       "If a job is cancelled, times out or loses its lease, the command's process group receives SIGTERM, and SIGKILL within a second. If you interrupt the worker, SIGKILL follows after 30 s, and unfinished work returns to the queue.",
       'The shell command reads the JSON payload of the job from stdin. A string payload arrives without quotes.',
-      'Its environment has MILLRACE_JOB_ID, MILLRACE_JOB_NAME, MILLRACE_JOB_ATTEMPT and MILLRACE_JOB_TOKEN. A job of a schedule also sets MILLRACE_SCHEDULE_ID and MILLRACE_SCHEDULED_FOR. A job with a trace context sets TRACEPARENT and TRACESTATE.',
+      'Its environment has MILLRACE_JOB_ID, MILLRACE_JOB_NAME, MILLRACE_JOB_ATTEMPT, MILLRACE_JOB_MAX_ATTEMPTS, MILLRACE_JOB_ENQUEUED_AT and MILLRACE_JOB_TOKEN. A job of a schedule also sets MILLRACE_SCHEDULE_ID and MILLRACE_SCHEDULED_FOR. A job with a trace context sets TRACEPARENT and TRACESTATE.',
     )
     .examples("millrace job worker emails --run './send-email' --concurrency 4")
 }

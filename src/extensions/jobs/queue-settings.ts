@@ -20,6 +20,8 @@ export const RUNNING_JOBS_MAX = 10_000
 export const VALUE_DEPTH_MAX = 128
 /** The bounds of the timeout of an attempt, in milliseconds. */
 export const TIMEOUT_BOUNDS = { minimum: 1, maximum: 30 * 86_400_000 } as const
+const RETENTION_MS_BOUNDS = { minimum: 0, maximum: YEAR_MS } as const
+const RETENTION_JOBS_BOUNDS = { minimum: 0, maximum: 10_000_000 } as const
 
 export const RETRY_SCHEMA = exactObject('Retry', {
   description: 'The retry policy for failed jobs.',
@@ -110,16 +112,24 @@ export const QUEUE_FIELDS = {
     minLength: 1,
     maxLength: 249,
   }),
-  retention_ms: integer('How long a finished job can be looked up, in milliseconds. Default: 7 days.', {
-    minimum: 0,
-    maximum: YEAR_MS,
-  }),
+  retention_ms: integer(
+    'How long to keep a completed or cancelled job, in milliseconds. Default: 7 days.',
+    RETENTION_MS_BOUNDS,
+  ),
   retention_jobs: integer(
-    'The maximum number of finished jobs to keep. Completed, failed and cancelled jobs are counted separately. Default: 10,000.',
-    { minimum: 0, maximum: 10_000_000 },
+    'The maximum number of completed jobs to keep, and of cancelled jobs. Default: 10,000.',
+    RETENTION_JOBS_BOUNDS,
+  ),
+  failed_retention_ms: integer(
+    'How long to keep a failed job, in milliseconds. Default: 7 days.',
+    RETENTION_MS_BOUNDS,
+  ),
+  failed_retention_jobs: integer(
+    'The maximum number of failed jobs to keep. Default: 10,000.',
+    RETENTION_JOBS_BOUNDS,
   ),
   deduplication_window_ms: integer(
-    'How long a deduplication ID stays in use after its job was enqueued, even if the job has finished, in milliseconds. Default: 5 minutes.',
+    'How long a deduplication ID stays in use after its job was enqueued, even if the job has finished, in milliseconds. Default: 0.',
     { minimum: 0, maximum: YEAR_MS },
   ),
 } as const
@@ -127,10 +137,13 @@ export const QUEUE_FIELDS = {
 /** The settings of a job queue, as clients send and receive them over HTTP. */
 export type QueueSettings = FieldsOf<typeof QUEUE_FIELDS, never>
 
-export const QUEUE_DEFAULTS = {
-  retention_ms: 7 * 86_400_000,
-  retention_jobs: 10_000,
-  deduplication_window_ms: 300_000,
+/** Returns for how long a queue keeps its jobs in a finished state, and how many of them. */
+export function retentionOf(settings: QueueSettings, state: 'completed' | 'failed' | 'cancelled') {
+  const isFailed = state === 'failed'
+  return {
+    retentionMs: (isFailed ? settings.failed_retention_ms : settings.retention_ms) ?? 7 * 86_400_000,
+    countMax: (isFailed ? settings.failed_retention_jobs : settings.retention_jobs) ?? 10_000,
+  }
 }
 
 /** Returns the permissions that a job queue's owner needs to write its dead letters. */

@@ -72,6 +72,8 @@ const CHECKED_QUEUE = {
   dead_letter: DEAD_LETTER_TOPIC,
   retention_ms: 100 * DAY_MS,
   retention_jobs: 1_000_000,
+  failed_retention_ms: 100 * DAY_MS,
+  failed_retention_jobs: 1_000_000,
   deduplication_window_ms: 100 * DAY_MS,
 }
 const LIMITS: Readonly<Record<string, QueueLimits>> = {

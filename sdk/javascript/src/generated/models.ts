@@ -95,11 +95,15 @@ export type Queue = {
   "groupRateLimit"?: JobRateLimit
   /** The dead-letter topic for jobs that fail permanently. */
   "deadLetter"?: string
-  /** How long a finished job can be looked up, in milliseconds. Default: 7 days. */
+  /** How long to keep a completed or cancelled job, in milliseconds. Default: 7 days. */
   "retentionMs"?: number
-  /** The maximum number of finished jobs to keep. Completed, failed and cancelled jobs are counted separately. Default: 10,000. */
+  /** The maximum number of completed jobs to keep, and of cancelled jobs. Default: 10,000. */
   "retentionJobs"?: number
-  /** How long a deduplication ID stays in use after its job was enqueued, even if the job has finished, in milliseconds. Default: 5 minutes. */
+  /** How long to keep a failed job, in milliseconds. Default: 7 days. */
+  "failedRetentionMs"?: number
+  /** The maximum number of failed jobs to keep. Default: 10,000. */
+  "failedRetentionJobs"?: number
+  /** How long a deduplication ID stays in use after its job was enqueued, even if the job has finished, in milliseconds. Default: 0. */
   "deduplicationWindowMs"?: number
   /** The user who last saved the definition, and with whose permissions it runs. Omitted if that client was not authenticated. */
   "owner"?: string
@@ -495,7 +499,7 @@ export type NewJob = {
   "payload": unknown
   /** The kind of job, such as `send-email`. A worker selects its handler by this name. */
   "name"?: string
-  /** If a job with the same `name` and this deduplication ID is unfinished, or was enqueued within the queue's deduplication window, that job is returned and no job is added. A cancelled job does not count. */
+  /** If a job with the same `name` and this deduplication ID is unfinished, that job is returned and no job is added. That also applies within the queue's `deduplicationWindowMs`, except to a cancelled job. To repeat a request safely, use an `Idempotency-Key` instead. */
   "deduplicationId"?: string
   /** The job's group, such as a customer. Groups take turns, and can have their own limits. */
   "group"?: string
@@ -505,7 +509,7 @@ export type NewJob = {
   "traceparent"?: string
   /** The W3C `tracestate` that belongs to `traceparent`. */
   "tracestate"?: string
-  /** How long to wait before a worker can take the job, in milliseconds. */
+  /** How long to wait before a worker can take the job, in milliseconds. A fraction is rounded up, and a negative delay means now. */
   "delayMs"?: number
   /** When a worker can take the job, as an RFC 3339 timestamp at most 366 days ahead. A past time means now. A job cannot also have `delayMs`. */
   "runAt"?: string
@@ -798,11 +802,15 @@ export type QueueSettings = {
   "groupRateLimit"?: JobRateLimit
   /** The dead-letter topic for jobs that fail permanently. */
   "deadLetter"?: string
-  /** How long a finished job can be looked up, in milliseconds. Default: 7 days. */
+  /** How long to keep a completed or cancelled job, in milliseconds. Default: 7 days. */
   "retentionMs"?: number
-  /** The maximum number of finished jobs to keep. Completed, failed and cancelled jobs are counted separately. Default: 10,000. */
+  /** The maximum number of completed jobs to keep, and of cancelled jobs. Default: 10,000. */
   "retentionJobs"?: number
-  /** How long a deduplication ID stays in use after its job was enqueued, even if the job has finished, in milliseconds. Default: 5 minutes. */
+  /** How long to keep a failed job, in milliseconds. Default: 7 days. */
+  "failedRetentionMs"?: number
+  /** The maximum number of failed jobs to keep. Default: 10,000. */
+  "failedRetentionJobs"?: number
+  /** How long a deduplication ID stays in use after its job was enqueued, even if the job has finished, in milliseconds. Default: 0. */
   "deduplicationWindowMs"?: number
   /** Ignored. Accepted so that you can send back a queue exactly as you read it. */
   "name"?: string
@@ -1496,6 +1504,10 @@ export type LeasedJob = {
   "token": number
   /** The number of this attempt at the job, starting at 1. */
   "attempt": number
+  /** The maximum number of attempts at the job, by its own or its queue's retry policy. */
+  "maxAttempts": number
+  /** When the job was enqueued, as an RFC 3339 timestamp. */
+  "enqueuedAt": string
   /** True if the job fails permanently when this attempt fails. */
   "lastAttempt": boolean
   /** True if the job also fails permanently when this attempt is interrupted, as by a crash or a shutdown. */
@@ -1885,7 +1897,10 @@ export interface Operations {
       /** The ID of the job. Treat it as an opaque string. */
       "id": string
     }
-    query: never
+    query: {
+      /** If true, a job that ended in the last 10 seconds is returned even if retention has removed it, unless its queue is nearly full. Set this when you poll for the outcome. */
+      "includeExpired"?: boolean
+    }
     body: never
     response: Job
   }

@@ -3465,11 +3465,15 @@ export type Queue = {
   "group_rate_limit"?: JobRateLimit
   /** The dead-letter topic for jobs that fail permanently. */
   "dead_letter"?: string
-  /** How long a finished job can be looked up, in milliseconds. Default: 7 days. */
+  /** How long to keep a completed or cancelled job, in milliseconds. Default: 7 days. */
   "retention_ms"?: number
-  /** The maximum number of finished jobs to keep. Completed, failed and cancelled jobs are counted separately. Default: 10,000. */
+  /** The maximum number of completed jobs to keep, and of cancelled jobs. Default: 10,000. */
   "retention_jobs"?: number
-  /** How long a deduplication ID stays in use after its job was enqueued, even if the job has finished, in milliseconds. Default: 5 minutes. */
+  /** How long to keep a failed job, in milliseconds. Default: 7 days. */
+  "failed_retention_ms"?: number
+  /** The maximum number of failed jobs to keep. Default: 10,000. */
+  "failed_retention_jobs"?: number
+  /** How long a deduplication ID stays in use after its job was enqueued, even if the job has finished, in milliseconds. Default: 0. */
   "deduplication_window_ms"?: number
   /** The user who last saved the definition, and with whose permissions it runs. Omitted if that client was not authenticated. */
   "owner"?: string
@@ -3498,11 +3502,15 @@ export type QueueSettings = {
   "group_rate_limit"?: JobRateLimit
   /** The dead-letter topic for jobs that fail permanently. */
   "dead_letter"?: string
-  /** How long a finished job can be looked up, in milliseconds. Default: 7 days. */
+  /** How long to keep a completed or cancelled job, in milliseconds. Default: 7 days. */
   "retention_ms"?: number
-  /** The maximum number of finished jobs to keep. Completed, failed and cancelled jobs are counted separately. Default: 10,000. */
+  /** The maximum number of completed jobs to keep, and of cancelled jobs. Default: 10,000. */
   "retention_jobs"?: number
-  /** How long a deduplication ID stays in use after its job was enqueued, even if the job has finished, in milliseconds. Default: 5 minutes. */
+  /** How long to keep a failed job, in milliseconds. Default: 7 days. */
+  "failed_retention_ms"?: number
+  /** The maximum number of failed jobs to keep. Default: 10,000. */
+  "failed_retention_jobs"?: number
+  /** How long a deduplication ID stays in use after its job was enqueued, even if the job has finished, in milliseconds. Default: 0. */
   "deduplication_window_ms"?: number
   /** Ignored. Accepted so that you can send back a queue exactly as you read it. */
   "name"?: string
@@ -3577,7 +3585,7 @@ export type NewJob = {
   "payload": unknown
   /** The kind of job, such as `send-email`. A worker selects its handler by this name. */
   "name"?: string
-  /** If a job with the same `name` and this deduplication ID is unfinished, or was enqueued within the queue's deduplication window, that job is returned and no job is added. A cancelled job does not count. */
+  /** If a job with the same `name` and this deduplication ID is unfinished, that job is returned and no job is added. That also applies within the queue's `deduplication_window_ms`, except to a cancelled job. To repeat a request safely, use an `Idempotency-Key` instead. */
   "deduplication_id"?: string
   /** The job's group, such as a customer. Groups take turns, and can have their own limits. */
   "group"?: string
@@ -3587,7 +3595,7 @@ export type NewJob = {
   "traceparent"?: string
   /** The W3C `tracestate` that belongs to `traceparent`. */
   "tracestate"?: string
-  /** How long to wait before a worker can take the job, in milliseconds. */
+  /** How long to wait before a worker can take the job, in milliseconds. A fraction is rounded up, and a negative delay means now. */
   "delay_ms"?: number
   /** When a worker can take the job, as an RFC 3339 timestamp at most 366 days ahead. A past time means now. A job cannot also have `delay_ms`. */
   "run_at"?: string
@@ -3887,6 +3895,10 @@ export type LeasedJob = {
   "token": number
   /** The number of this attempt at the job, starting at 1. */
   "attempt": number
+  /** The maximum number of attempts at the job, by its own or its queue's retry policy. */
+  "max_attempts": number
+  /** When the job was enqueued, as an RFC 3339 timestamp. */
+  "enqueued_at": string
   /** True if the job fails permanently when this attempt fails. */
   "last_attempt": boolean
   /** True if the job also fails permanently when this attempt is interrupted, as by a crash or a shutdown. */
@@ -8215,7 +8227,10 @@ export interface Paths {
   "/v1/queues/{queue}/jobs/{id}": {
     /** Get a job */
     get: {
-      parameters: { query?: never; header?: never; path: {
+      parameters: { query?: {
+        /** If true, a job that ended in the last 10 seconds is returned even if retention has removed it, unless its queue is nearly full. Set this when you poll for the outcome. */
+        "include_expired"?: boolean
+      }; header?: never; path: {
         /** The name of the queue. */
         "queue": string
         /** The ID of the job. Treat it as an opaque string. */

@@ -36,6 +36,27 @@ function rateFields(path: string, label: string): Field[] {
   ]
 }
 
+/** Returns the retention fields of completed jobs, which also apply to cancelled ones, or of failed jobs. */
+function retentionFields(prefix: '' | 'failed_', state: string): Field[] {
+  const flag = `${prefix.replace('_', '-')}retention`
+  return [
+    {
+      path: `${prefix}retention_ms`,
+      label: `Keep ${state} jobs for`,
+      flag,
+      codec: DURATION,
+      placeholder: '7d',
+    },
+    {
+      path: `${prefix}retention_jobs`,
+      label: `Number of ${state} jobs to keep`,
+      flag: `${flag}-jobs`,
+      codec: NUMBER,
+      placeholder: '10000',
+    },
+  ]
+}
+
 const ALGORITHMS = {
   '': 'Sliding window',
   fixed_window: 'Fixed window',
@@ -80,30 +101,16 @@ const ROWS: FieldRows = [
   ],
   rateFields('rate_limit', 'Rate limit'),
   rateFields('group_rate_limit', 'Group rate limit'),
+  retentionFields('', 'completed'),
+  retentionFields('failed_', 'failed'),
   [
-    {
-      path: 'retention_ms',
-      label: 'Keep finished jobs for',
-      flag: 'retention',
-      codec: DURATION,
-      placeholder: '7d',
-    },
-    {
-      path: 'retention_jobs',
-      label: 'Finished jobs to keep',
-      flag: 'retention-jobs',
-      codec: NUMBER,
-      placeholder: '10000',
-    },
     {
       path: 'deduplication_window_ms',
       label: 'Deduplication window',
       flag: 'deduplication-window',
       codec: DURATION,
-      placeholder: '5m',
+      placeholder: '0s',
     },
-  ],
-  [
     {
       path: 'dead_letter',
       label: 'Dead-letter topic',

@@ -81,20 +81,26 @@ function attemptJson({ record, progress }: StoredAttempt, job: JobSummary) {
 
 /** Returns the JSON text of an array of leased jobs. */
 export function leasedJobsText(jobs: readonly LeasedJob[]): string {
-  const texts = jobs.map((job) => {
-    const { id, name, token, attempt, isLastAttempt, isAtMostOnce, isRedelivered, payload, timeoutMs } = job
+  let enqueuedAt = ''
+  const texts = jobs.map((job, index) => {
+    const { id, name, token, attempt, attemptsMax, isAtMostOnce, isRedelivered, payload, timeoutMs } = job
+    const isLastAttempt = attempt === attemptsMax
+    // Formatting a time is slow, and the jobs of one batch share theirs.
+    if (index === 0 || job.enqueuedMs !== jobs[index - 1]!.enqueuedMs) enqueuedAt = formatTime(job.enqueuedMs)
     const [header, payloadText] = decodeValue<JobHeader>(payload.text)
     // Most jobs have no optional fields, and a template is several times faster than `JSON.stringify`.
     if ((name ?? timeoutMs) === undefined && !isRedelivered && payload.text?.startsWith('\n'))
-      return `{"id":"${id}","token":${token},"attempt":${attempt},"last_attempt":${isLastAttempt},"at_most_once":${isAtMostOnce},"payload":${payloadText}}`
+      return `{"id":"${id}","token":${token},"attempt":${attempt},"max_attempts":${attemptsMax},"last_attempt":${isLastAttempt},"at_most_once":${isAtMostOnce},"enqueued_at":"${enqueuedAt}","payload":${payloadText}}`
     return objectText(
       {
         id,
         name,
         token,
         attempt,
+        max_attempts: attemptsMax,
         last_attempt: isLastAttempt,
         at_most_once: isAtMostOnce,
+        enqueued_at: enqueuedAt,
         redelivered: isRedelivered || undefined,
         timeout_ms: timeoutMs,
         ...headerJson(header),

@@ -16,6 +16,7 @@ import {
   ENQUEUED_JOBS_SCHEMA,
   JOB_BATCH_SCHEMA,
   JOB_ID,
+  JOB_QUERY,
   type JOB_REPORT_SCHEMA,
   JOB_REPORTS_SCHEMA,
   JOB_SCHEMA,
@@ -100,7 +101,7 @@ export function jobRows(port: RowKind['port']): RowKind {
     port,
     prepare(queue, body: Validated<typeof NEW_JOB_SCHEMA>, ageMs) {
       // A delay counts from the insert.
-      const job = body.delay_ms ? { ...body, delay_ms: Math.max(0, body.delay_ms - ageMs) } : body
+      const job = body.delay_ms ? { ...body, delay_ms: body.delay_ms - ageMs } : body
       return { partition: port.partitionOf(queue), change: { queue, job: toNewJob(job, 'the job') } }
     },
   }
@@ -117,7 +118,7 @@ function toNewJob(job: Validated<typeof NEW_JOB_SCHEMA>, label: string): NewJob 
     const detail = `the payload of ${label} is nested ${depth} levels deep, but the maximum is ${VALUE_DEPTH_MAX}`
     failWith(jobProblem('bad-request', detail))
   }
-  const { delay_ms: delayMs, priority, deduplication_id: deduplicationId, timeout_ms: timeoutMs } = job
+  const { delay_ms: delayMs = 0, priority, deduplication_id: deduplicationId, timeout_ms: timeoutMs } = job
   const { group, depends_on: dependsOn, traceparent, tracestate } = job
   requireUnicode(group, `the group of ${label}`)
   requireUnicode(deduplicationId, `the deduplication_id of ${label}`)
@@ -133,7 +134,7 @@ function toNewJob(job: Validated<typeof NEW_JOB_SCHEMA>, label: string): NewJob 
     name: job.name,
     retry: job.retry,
     debounces: job.debounce,
-    delayMs,
+    delayMs: Math.max(0, Math.ceil(delayMs)),
     runAtMs: runAtMsOf(job, label),
     priority,
     deduplicationId,
@@ -147,7 +148,7 @@ function toNewJob(job: Validated<typeof NEW_JOB_SCHEMA>, label: string): NewJob 
 
 function runAtMsOf(job: Validated<typeof NEW_JOB_SCHEMA>, label: string): number | undefined {
   if (job.run_at === undefined) return undefined
-  if (job.delay_ms) failWith(jobProblem('bad-request', `${label} has both run_at and delay_ms: use one`))
+  if (job.delay_ms > 0) failWith(jobProblem('bad-request', `${label} has both run_at and delay_ms: use one`))
   const detail = `the run_at of ${label} must ${TIMESTAMP_REQUIREMENT}`
   return parseRfc3339(job.run_at) ?? failWith(jobProblem('bad-request', detail))
 }
@@ -160,10 +161,12 @@ function requireUnicode(id: string | undefined, label: string): void {
 
 const getJob = defineRoute('GET', '/v1/queues/:queue/jobs/:id', {
   ...jobAccess('read'),
+  query: JOB_QUERY,
   responseSchemas: { 200: JOB_SCHEMA },
   async handle(request, queues: QueueFacade) {
     const { queue, id } = request.parameters
-    const reply = await queues.query({ kind: 'show-job', queue, id }, 'job', request)
+    const includesExpired = request.query.include_expired ?? false
+    const reply = await queues.query({ kind: 'show-job', queue, id, includesExpired }, 'job', request)
     return jsonTextResponse(jobText(queue, reply, reply.attempts))
   },
 })

@@ -80,11 +80,10 @@ export const NEW_JOB_SCHEMA = exactObject('NewJob', {
   properties: {
     payload: PAYLOAD,
     ...HEADER_FIELDS,
-    delay_ms: integer('How long to wait before a worker can take the job, in milliseconds.', {
-      minimum: 0,
-      maximum: YEAR_MS,
-      default: 0,
-    }),
+    delay_ms: number(
+      'How long to wait before a worker can take the job, in milliseconds. A fraction is rounded up, and a negative delay means now.',
+      { maximum: YEAR_MS, default: 0 },
+    ),
     run_at: withRequirement(
       string(
         'When a worker can take the job, as an RFC 3339 timestamp at most 366 days ahead. A past time means now. A job cannot also have `delay_ms`.',
@@ -98,7 +97,7 @@ export const NEW_JOB_SCHEMA = exactObject('NewJob', {
       default: 0,
     }),
     deduplication_id: string(
-      "If a job with the same `name` and this deduplication ID is unfinished, or was enqueued within the queue's deduplication window, that job is returned and no job is added. A cancelled job does not count.",
+      "If a job with the same `name` and this deduplication ID is unfinished, that job is returned and no job is added. That also applies within the queue's `deduplication_window_ms`, except to a cancelled job. To repeat a request safely, use an `Idempotency-Key` instead.",
       { minLength: 1, maxLength: 200 },
     ),
     timeout_ms: integer(
@@ -244,6 +243,12 @@ export const JOB_FILTER = {
   until: string('Select only jobs that were enqueued before this RFC 3339 timestamp.'),
 } as const
 
+export const JOB_QUERY = {
+  include_expired: boolean(
+    'If true, a job that ended in the last 10 seconds is returned even if retention has removed it, unless its queue is nearly full. Set this when you poll for the outcome.',
+  ),
+} as const
+
 const JOB_CURSOR = withRequirement(
   { ...CURSOR_SCHEMA, pattern: '^([0-9]{1,14}-[0-9]{1,14})?$' },
   'be the `next` value of an earlier response',
@@ -381,6 +386,13 @@ const LEASED_JOB = object('LeasedJob', {
       id: JOB_ID,
       token: TOKEN,
       attempt: integer('The number of this attempt at the job, starting at 1.', { minimum: 1 }),
+      max_attempts: integer(
+        "The maximum number of attempts at the job, by its own or its queue's retry policy.",
+        {
+          minimum: 1,
+        },
+      ),
+      enqueued_at: JOB_FIELDS.enqueued_at,
       last_attempt: boolean('True if the job fails permanently when this attempt fails.'),
       at_most_once: boolean(
         'True if the job also fails permanently when this attempt is interrupted, as by a crash or a shutdown.',

@@ -138,8 +138,8 @@ it('uses an attempt for each start if there are no stalls, and marks the last', 
   const first = take()
   report('release', first)
   expect([...first, ...take()]).toMatchObject([
-    { attempt: 1, isLastAttempt: false, isAtMostOnce: false },
-    { attempt: 2, isLastAttempt: true, isAtMostOnce: true },
+    { attempt: 1, attemptsMax: 2, isAtMostOnce: false },
+    { attempt: 2, attemptsMax: 2, isAtMostOnce: true },
   ])
   fixture.restart()
   fixture.pass(MINUTE)

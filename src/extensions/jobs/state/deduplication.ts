@@ -1,16 +1,16 @@
-import { QUEUE_DEFAULTS, type QueueSettings } from '../queue-settings.ts'
+import type { QueueSettings } from '../queue-settings.ts'
 import type { JobRevision } from './job-commands.ts'
-import { isFinished, type Job } from './job-row.ts'
+import { isFinished, type Job, STATE_OF_STAGE } from './job-row.ts'
 
-/** Returns when a job's deduplication window ends, in Unix milliseconds. */
+/** Returns when a job's deduplication window ends, in Unix milliseconds. Without a window, no clock is before it. */
 export function windowEndMs({ enqueuedMs }: Job, settings: QueueSettings): number {
-  return enqueuedMs + (settings.deduplication_window_ms ?? QUEUE_DEFAULTS.deduplication_window_ms)
+  return settings.deduplication_window_ms ? enqueuedMs + settings.deduplication_window_ms : 0
 }
 
 /** Returns whether a new job with this job's deduplication ID is a duplicate. */
 export function holdsDeduplicationId(job: Job, settings: QueueSettings, wallMs: number): boolean {
-  if (job.hash === null || job.isScheduled || job.stage === 'cancelled' || job.stage === 'stopping')
-    return false
+  const isCancelled = STATE_OF_STAGE[job.stage] === 'cancelled' || job.stage === 'stopping'
+  if (job.hash === null || job.isScheduled || isCancelled) return false
   return !isFinished(job) || wallMs < windowEndMs(job, settings)
 }
 

@@ -158,7 +158,12 @@ export type JobQuery =
   | { readonly kind: 'show-queue'; readonly queue: string }
   | { readonly kind: 'show-activity'; readonly queue: string }
   | { readonly kind: 'list-queues'; readonly page: PageRequest; readonly only?: 'failing' | undefined }
-  | { readonly kind: 'show-job'; readonly queue: string; readonly id: string }
+  | {
+      readonly kind: 'show-job'
+      readonly queue: string
+      readonly id: string
+      readonly includesExpired?: boolean
+    }
   | { readonly kind: 'list-errors'; readonly queue: string; readonly name?: string | undefined }
   | JobScan
 
@@ -288,7 +293,9 @@ export interface LeasedJob {
   readonly name?: string | undefined
   readonly token: number
   readonly attempt: number
-  readonly isLastAttempt: boolean
+  /** The number of the job's last attempt. */
+  readonly attemptsMax: number
+  readonly enqueuedMs: number
   readonly isAtMostOnce: boolean
   /** Whether the job was leased before, even if that used no attempt. */
   readonly isRedelivered: boolean

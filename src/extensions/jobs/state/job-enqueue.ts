@@ -166,6 +166,10 @@ function resolveIds(
     const id = /^#\d+$/.test(reference) ? earlier[Number(reference.slice(1))] : reference
     if (id === undefined)
       return `job #${earlier.length} of the request cannot depend on ${reference}: to prevent cycles, a job can depend only on earlier jobs`
+    const expired = changes.queue.jobs.find(id, true)
+    // The next sweep pins the job for its new dependent.
+    if (expired?.stage === 'expired-completed' && changes.stageOf(expired.number) === expired.stage)
+      changes.set({ ...expired, stage: 'completed' })
     if (changes.find(id) === undefined)
       return `cannot depend on job ${id}: queue ${changes.queue.stored.name} has no such job, or retention has removed it`
     ids.add(id)

@@ -1,6 +1,6 @@
 import { sumBy } from '../../../base/collections.ts'
 import { NO_CHANGE, type ServiceContext } from '../../../state-machine/service/service-machine.ts'
-import { QUEUE_DEFAULTS } from '../queue-settings.ts'
+import { retentionOf } from '../queue-settings.ts'
 import { JobChanges } from './job-changes.ts'
 import type { JobReport, JobTimer, LeasedJob, ReportStatus } from './job-commands.ts'
 import type { JobDecision, Steps } from './job-decision.ts'
@@ -9,6 +9,7 @@ import { type AttemptError, type AttemptRecord, encodeValue, payloadKey, progres
 import type { Allowance } from './leases/allowance.ts'
 import {
   AT_MOST_ONCE,
+  attemptsOf,
   cancelLeaseTimer,
   type ExpireCommand,
   hasAttemptsLeft,
@@ -58,10 +59,7 @@ export class JobLeases {
 
   /** Returns whether a completed job stays long enough to confirm a repeated report without a receipt. */
   retainsCompleted(name: string): boolean {
-    const {
-      retention_ms: retentionMs = QUEUE_DEFAULTS.retention_ms,
-      retention_jobs: countMax = QUEUE_DEFAULTS.retention_jobs,
-    } = this.#queues.get(name)!.stored.settings
+    const { retentionMs, countMax } = retentionOf(this.#queues.get(name)!.stored.settings, 'completed')
     return retentionMs >= RECEIPT_RETENTION_MS && countMax >= RECEIPTS_MAX
   }
 
@@ -316,14 +314,15 @@ function failAttempt(
 function leasedJob(queue: Queue, job: Job, id: string, { token }: Lease, context: ServiceContext): LeasedJob {
   const payload = context.readValue(payloadKey(job), true)
   const name = queue.jobs.names.get(job.nameId).text || undefined
-  const { attempt, isAtMostOnce } = job
-  const isLastAttempt = !hasAttemptsLeft(attempt, attemptPolicyOf(queue, job))
+  const { attempt, isAtMostOnce, enqueuedMs } = job
   return {
     id,
     name,
     token,
     attempt,
-    isLastAttempt,
+    // The policy may have been lowered since an earlier attempt.
+    attemptsMax: Math.max(attempt, attemptsOf(attemptPolicyOf(queue, job))),
+    enqueuedMs,
     isAtMostOnce,
     isRedelivered: job.sequence > 0 || job.isReleased,
     payload,

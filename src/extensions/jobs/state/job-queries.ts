@@ -2,7 +2,7 @@ import { groupBy } from '../../../base/collections.ts'
 import type { ServiceContext } from '../../../state-machine/service/service-machine.ts'
 import { revisionOf } from './deduplication.ts'
 import type { JobReply, JobScan, JobSummary, StoredAttempt, StoredJob } from './job-commands.ts'
-import { isFinished, type Job, jobIdOf, STATE_OF_STAGE } from './job-row.ts'
+import { isFinished, type Job, jobIdOf, LAST_STATE_OF_STAGE } from './job-row.ts'
 import { HISTORY_ATTEMPTS_MAX, jobNumberOfKey, payloadKey, progressKey, recordKey } from './job-values.ts'
 import type { Queue } from './queue-store.ts'
 
@@ -132,7 +132,7 @@ export function summarize({ leases, jobs }: Queue, job: Job, unhandled?: Readonl
   return {
     id,
     name: jobs.names.get(job.nameId).text || null,
-    state: STATE_OF_STAGE[stage]!,
+    state: LAST_STATE_OF_STAGE[stage]!,
     waitingReason: waitingReasonOf(job, unhandled),
     retry: jobs.retries.get(job.retryId).text || null,
     priority,

@@ -83,7 +83,7 @@ export class JobQueues {
     if (query.kind === 'list-errors') return groupErrors(queue, query.name, context)
     const unhandled = this.#monitor.unhandledNames(queue)
     if (query.kind === 'list-jobs') return scanJobs(queue, query, unhandled, context)
-    const job = queue.jobs.find(query.id)
+    const job = queue.jobs.find(query.id, query.includesExpired)
     return job === undefined ? jobNotFound(query) : showJob(queue, job, unhandled, context)
   }
 

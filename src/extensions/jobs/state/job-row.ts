@@ -26,15 +26,27 @@ export const STATE_OF_STAGE = {
   tombstone: null,
   /** Appears only in events, to delete the row. */
   removed: null,
+  /** Removed by retention just after its end. A client that waits for the job can still read the outcome. */
+  'expired-completed': null,
+  'expired-failed': null,
+  'expired-cancelled': null,
 } as const satisfies Record<string, JobState | null>
+
+/** The state of a job in each stage in which it still has its payload and outcome. */
+export const LAST_STATE_OF_STAGE = {
+  ...STATE_OF_STAGE,
+  'expired-completed': 'completed',
+  'expired-failed': 'failed',
+  'expired-cancelled': 'cancelled',
+} as const
 
 export type Stage = keyof typeof STATE_OF_STAGE
 export const STAGES = Object.keys(STATE_OF_STAGE) as readonly Stage[]
 
 /** Returns the position of a stage in `STAGES`. V8 inlines this loop, but not `indexOf`. */
 export function stageIndex(stage: Stage): number {
-  let index = STAGES.length - 1
-  while (index > 0 && STAGES[index] !== stage) index--
+  let index = 0
+  while (index < STAGES.length - 1 && STAGES[index] !== stage) index++
   return index
 }
 

@@ -11,6 +11,7 @@ import {
   type Job,
   jobIdOf,
   jobNumberOfId,
+  LAST_STATE_OF_STAGE,
   laneOf,
   ROW_BYTES,
   ROW_FIELDS,
@@ -148,10 +149,11 @@ export class JobTable {
     return this.#rows.get(numberKey(number), ROW_FIELDS.stage) ?? 'removed'
   }
 
-  /** Returns the job with an ID from a client, unless retention has removed it. */
-  find(id: string): Job | undefined {
+  /** Returns the job with an ID from a client, unless retention has removed it. See `STATE_OF_STAGE` for expired jobs. */
+  find(id: string, includesExpired = false): Job | undefined {
     const job = this.get(jobNumberOfId(id))
-    return job !== undefined && job.stage !== 'tombstone' && jobIdOf(job) === id ? job : undefined
+    const states = includesExpired ? LAST_STATE_OF_STAGE : STATE_OF_STAGE
+    return job !== undefined && states[job.stage] !== null && jobIdOf(job) === id ? job : undefined
   }
 
   /**

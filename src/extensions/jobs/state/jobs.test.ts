@@ -6,6 +6,7 @@ import {
 import { fakeServiceContext } from '../../../../test/support/fakes/service-context.ts'
 import { limitedMemory } from '../../../../test/support/fakes/service-memory-budget.ts'
 import {
+  awaited,
   change,
   counts,
   enqueue,
@@ -27,6 +28,7 @@ import {
   triggerRun,
 } from '../../../../test/support/fixtures/queue-fixture.ts'
 import { stepsOf } from '../../../../test/support/fixtures/scheduler-fixture.ts'
+import { formatTime, leasedJobsText } from '../http/job-json.ts'
 import { JobMachine } from './job-machine.ts'
 import { ROW_BYTES } from './job-row.ts'
 import { decodeValue, encodeValue } from './job-values.ts'
@@ -318,6 +320,78 @@ describe('a queue', () => {
   })
 
   it.each([
+    [{ retention_jobs: 0 }, { completed: 0, failed: 2, cancelled: 0 }],
+    [{ retention_ms: 0 }, { completed: 0, failed: 2, cancelled: 0 }],
+    [{ failed_retention_jobs: 1 }, { completed: 1, failed: 1, cancelled: 1 }],
+    [{ failed_retention_ms: MINUTE }, { completed: 1, failed: 0, cancelled: 1 }],
+  ])('applies %j only to the jobs that it names', (settings, expected) => {
+    put(settings)
+    change('cancel', enqueue(...many(4))[3])
+    report('fail', take({ countMax: 2 }), { isRetryable: false })
+    report('complete', take())
+    fixture.pass(MINUTE)
+    expect(counts()).toMatchObject(expected)
+  })
+
+  describe('that removes finished jobs at once', () => {
+    beforeEach(() => void put({ retention_jobs: 0, failed_retention_jobs: 0 }))
+
+    it('shows their outcomes for 10 seconds, but only to a client that waits for them', () => {
+      const ids = enqueue({ payload: '7' }, {}, {})
+      report('complete', take({ countMax: 1 }), { result: '49' })
+      report('fail', take({ countMax: 1 }), { isRetryable: false, error: 'no paper' })
+      change('cancel', ids[2])
+      fixture.restart()
+      fixture.pass(9_999)
+      expect(ids.map(awaited)).toMatchObject([
+        { state: 'completed', payload: 7, result: 49 },
+        { state: 'failed', error: 'no paper' },
+        { state: 'cancelled' },
+      ])
+      const gone = Array(3).fill({ reason: 'job-not-found' })
+      expect(ids.map(show)).toMatchObject(gone)
+      expect(ids.map((id) => change('retry', id))).toMatchObject(gone)
+      expect(counts()).toMatchObject({ completed: 0, failed: 0, cancelled: 0 })
+      expect(scan().jobs).toEqual([])
+      fixture.pass(1)
+      expect(ids.map(awaited)).toMatchObject(gone)
+    })
+
+    it('frees all their memory and disk space afterwards', () => {
+      const memory = limitedMemory(10_000_000)
+      startQueue(memory)
+      put({ retention_jobs: 0 })
+      const emptyBytes = memory.state.usedBytes
+      enqueue(...many(1_000))
+      report('complete', take(), { result: '1' })
+      expect(memory.disk.usedBytes).toBeGreaterThan(0)
+      fixture.pass(10_000)
+      expect([memory.state.usedBytes, memory.disk.usedBytes]).toEqual([emptyBytes, 0])
+    })
+
+    it('never rejects a job because of them', () => {
+      startQueue(limitedMemory(100_000))
+      put({ retention_jobs: 0 })
+      for (let round = 0; round < 100; round++) {
+        expect(enqueue(...many(20))).toHaveLength(20)
+        report('complete', take())
+      }
+    })
+
+    it('accepts a dependency that has just completed, and keeps its result for the dependent', () => {
+      const [first] = enqueue({})
+      report('complete', take(), { result: '1' })
+      enqueue({ dependsOn: [first!], delayMs: MINUTE })
+      fixture.pass(MINUTE)
+      const dependent = take()
+      expect([dependent.length, show(first).result]).toEqual([1, 1])
+      report('complete', dependent)
+      fixture.pass(1)
+      expect(awaited(first)).toMatchObject({ reason: 'job-not-found' })
+    })
+  })
+
+  it.each([
     ['memory', '1'],
     ['disk space', '1'.repeat(1_000)],
   ])('drains when its %s is used up', (_pool, payload) => {
@@ -331,6 +405,7 @@ describe('a queue', () => {
     for (let jobs = take(); jobs.length > 0; jobs = take()) {
       expect(report('complete', jobs, { result: '1'.repeat(30_000) })).toContain('result-dropped')
     }
+    fixture.pass(10_000)
     expect([memory.state.usedBytes, memory.disk.usedBytes]).toEqual([emptyBytes, 0])
   })
 })
@@ -444,6 +519,32 @@ describe('a job', () => {
     expect(enqueue({ deduplicationId: 'd' })).toEqual(second)
   })
 
+  it.each(['complete', 'fail'] as const)(
+    'frees its deduplication ID after the report %s, even if the clock has stepped back',
+    (action) => {
+      const first = enqueue({ deduplicationId: 'd' })
+      report(action, take(), { isRetryable: false })
+      fixture.wallMs -= 1_000
+      expect(enqueue({ deduplicationId: 'd' })).not.toEqual(first)
+    },
+  )
+
+  it('reaches its worker with its attempt limit and the time of its enqueue', () => {
+    put({ retry: { attempts: 5 } })
+    enqueue({}, { retry: { attempts: 2 } })
+    const enqueuedMs = fixture.wallMs
+    fixture.pass(MINUTE)
+    report('fail', take())
+    put({ retry: { attempts: 1 } })
+    fixture.pass(MINUTE)
+    enqueue({ retry: { attempts: 4 } })
+    expect(JSON.parse(leasedJobsText(take()))).toMatchObject([
+      { attempt: 2, max_attempts: 2, last_attempt: true, enqueued_at: formatTime(enqueuedMs) },
+      { attempt: 2, max_attempts: 2, last_attempt: true, enqueued_at: formatTime(enqueuedMs) },
+      { attempt: 1, max_attempts: 4, last_attempt: false, enqueued_at: formatTime(fixture.wallMs) },
+    ])
+  })
+
   it.each([0, 10])(
     'holds its deduplication ID while unfinished or in the window, if %i jobs are retained',
     (count) => {
@@ -551,7 +652,7 @@ describe('a job', () => {
     ['the topic is blocked', { isBlocked: () => true }],
     ['the payload is not loaded', { tryReadValues: () => undefined }],
   ])('is kept for its dead letter while %s', (_reason, context) => {
-    put({ dead_letter: 'dead', retention_jobs: 0, retry: { attempts: 1 } })
+    put({ dead_letter: 'dead', failed_retention_jobs: 0, retry: { attempts: 1 } })
     const ids = enqueue(...many(150, { payload: '"p"' }))
     fixture.context = context
     report('fail', take(), { error: 'no paper' })

@@ -3,7 +3,7 @@ import { NO_CHANGE, type ServiceContext } from '../../../state-machine/service/s
 import { END_OF_ITERATION } from '../../../state-machine/state-machine.ts'
 import { ClockJumpDetector } from '../../../state-machine/timers/clock-jump-detector.ts'
 import type { NamedTimers } from '../../../state-machine/timers/named-timers.ts'
-import { QUEUE_DEFAULTS } from '../queue-settings.ts'
+import { retentionOf } from '../queue-settings.ts'
 import { holdsDeduplicationId, windowEndMs } from './deduplication.ts'
 import { resolveDependencies } from './dependencies/resolve-dependencies.ts'
 import { JobChanges } from './job-changes.ts'
@@ -24,7 +24,14 @@ const STEP_JOBS_MAX = 250
 const SWEEP_INTERVAL_MS_MAX = 10_000
 /** A stored time that is less far in the future is due to normal clock skew between brokers. */
 const CLOCK_SKEW_MS_MAX = 60_000
-const RETAINED_STAGES = ['completed', 'failed', 'cancelled'] as const
+/** The stages to which retention applies, each with the stage that follows it. */
+const RETAINED_STAGES = (['completed', 'failed', 'cancelled'] as const).map(
+  (stage) => [stage, `expired-${stage}`] as const,
+)
+/** How long after its end an expired job stays readable. Clients that wait for a job poll at least once per second. */
+const OUTCOME_GRACE_MS = 10_000
+/** Expired jobs must leave space for this much of new jobs, which is more than a few requests can add. */
+const HEADROOM_BYTES = 4 * 1024 * 1024
 
 /** The leader's timers for one queue. */
 interface QueueTimers {
@@ -104,7 +111,7 @@ export class QueueMaintenance {
       resolveDependencies(changes)
       yield changes.toDecision()
     }
-    const { changed, waitMs } = planSweep(queue, context)
+    const { changed, waitMs } = planSweep(this.#queues, queue, context)
     if (changed.length > 0) yield { events: jobEvents(queue, changed) }
     const expired = rates.group_rate_limit?.expire(context.wallMs)
     if (expired?.change)
@@ -168,16 +175,15 @@ export class QueueMaintenance {
 
 /** Returns the next jobs whose delay or retention has ended, and the time until there are more. */
 function planSweep(
-  { jobs, stored: { settings } }: Queue,
+  store: QueueStore,
+  queue: Queue,
   context: ServiceContext,
 ): { changed: Job[]; waitMs: number } {
+  const { jobs, stored } = queue
+  const { settings } = stored
   const { wallMs } = context
   // Unlike the wall clock, this time does not jump forward if one broker's clock is wrong.
   const expiryMs = context.expiryMs?.() ?? wallMs
-  const {
-    retention_ms: retentionMs = QUEUE_DEFAULTS.retention_ms,
-    retention_jobs: countMax = QUEUE_DEFAULTS.retention_jobs,
-  } = settings
   const changed: Job[] = []
   let waitMs = Number.POSITIVE_INFINITY
   /** Returns the jobs at the front of a stage that have no time left in it. */
@@ -187,21 +193,36 @@ function planSweep(
       if (leftMs > 0) waitMs = Math.min(waitMs, leftMs)
       return leftMs <= 0
     })
+  let hasSpace: boolean | undefined
+  /** Returns for how long a job that is past its retention stays readable. */
+  const graceMsOf = ({ atMs }: Job): number => {
+    if (atMs + OUTCOME_GRACE_MS <= wallMs || atMs > wallMs + CLOCK_SKEW_MS_MAX) return 0
+    hasSpace ??=
+      store.memoryOf(stored).fits(Math.min(jobs.memoryBytes, HEADROOM_BYTES)) &&
+      store.diskOf(stored).fits(Math.min(jobs.diskBytes, HEADROOM_BYTES))
+    return hasSpace ? atMs + OUTCOME_GRACE_MS - wallMs : 0
+  }
+  /** Returns what is left of a job that is past its retention, and schedules the sweep that removes the rest. */
+  const expire = (job: Job, expired: Job['stage']): Job => {
+    const holdsId = holdsDeduplicationId(job, settings, wallMs)
+    const graceMs = graceMsOf(job)
+    if (graceMs > 0 || holdsId) waitMs = Math.min(waitMs, graceMs || windowEndMs(job, settings) - wallMs)
+    if (graceMs > 0) return { ...job, stage: expired, hash: holdsId || job.isScheduled ? job.hash : null }
+    return { ...job, stage: holdsId ? 'tombstone' : 'removed', payloadBytes: 0 }
+  }
   for (const job of overdue('delayed', ({ atMs }) => atMs - wallMs)) changed.push(availableIn(job, 0, wallMs))
-  for (const stage of RETAINED_STAGES) {
+  for (const [stage, expired] of RETAINED_STAGES) {
+    const { retentionMs, countMax } = retentionOf(settings, stage)
     let surplus = jobs.count(stage) - countMax
     // After the clock has stepped back, older jobs sort last. They must not displace the newest results.
     if (surplus > 0) surplus -= Math.min(countMax, jobs.countEndedAfter(stage, wallMs))
-    for (const job of overdue(stage, ({ atMs }) => (surplus-- > 0 ? 0 : atMs + retentionMs - expiryMs))) {
-      const isPinned = jobs.dependencies.hasDependents(job.number)
-      const isNeeded = holdsDeduplicationId(job, settings, wallMs)
-      if (isNeeded) waitMs = Math.min(waitMs, windowEndMs(job, settings) - wallMs)
+    for (const job of overdue(stage, ({ atMs }) => (surplus-- > 0 ? 0 : atMs + retentionMs - expiryMs)))
       changed.push(
-        isPinned
+        jobs.dependencies.hasDependents(job.number)
           ? { ...job, stage: `pinned-${stage}` }
-          : { ...job, stage: isNeeded ? 'tombstone' : 'removed', payloadBytes: 0 },
+          : expire(job, expired),
       )
-    }
+    for (const job of overdue(expired, graceMsOf)) changed.push(expire(job, expired))
   }
   for (const job of overdue('tombstone', (tombstone) => windowEndMs(tombstone, settings) - wallMs))
     changed.push({ ...job, stage: 'removed' })

@@ -37,7 +37,11 @@ export async function startQueueRuns({
     if (random() < FAILURE_PROBABILITY) throw new Error('failed on purpose')
   }
   for (const queue of OVERLAP_POLICIES) {
-    await millrace.queues.set(queue, { retry: { attempts: 2, delayMs: 50 }, retentionJobs: 1_000_000 })
+    await millrace.queues.set(queue, {
+      retry: { attempts: 2, delayMs: 50 },
+      retentionJobs: 1_000_000,
+      failedRetentionJobs: 1_000_000,
+    })
     await millrace.schedules.set(queue, { pattern: '@every 1s', overlap: queue, target: { queue } })
     millrace.jobs.worker(queue, work, { concurrency: 8, leaseMs: 2_000, onError() {}, onOutcome() {} })
   }

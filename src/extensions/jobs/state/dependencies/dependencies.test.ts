@@ -115,6 +115,7 @@ it('keeps a result past its retention until the dependents have completed', () =
   report('complete', jobs)
   expect(statesOf(ids)).toEqual([undefined, 'completed', 'waiting'])
   report('complete', take())
+  fixture.pass(10_000)
   expect([memory.state.usedBytes, memory.disk.usedBytes]).toEqual([emptyBytes, 0])
 })
 
@@ -129,7 +130,7 @@ it.each([
 })
 
 it('keeps a failed job while its dependents exist, so that they can be retried', () => {
-  put({ retention_jobs: 2 })
+  put({ failed_retention_jobs: 2 })
   const ids = enqueue({}, ...many(3, { dependsOn: ['#0'] }))
   report('fail', take(), { isRetryable: false })
   expect(statesOf(ids)).toEqual(['failed', undefined, 'failed', 'failed'])

@@ -19,7 +19,11 @@ export type RetryPolicy = QueueSettings['retry']
 
 /** Returns whether another attempt may follow the failed attempt with this number. */
 export function hasAttemptsLeft(attempt: number, retry: RetryPolicy): boolean {
-  return attempt < (retry?.attempts ?? DEFAULT_ATTEMPTS)
+  return attempt < attemptsOf(retry)
+}
+
+export function attemptsOf(retry: RetryPolicy): number {
+  return retry?.attempts ?? DEFAULT_ATTEMPTS
 }
 
 /**

@@ -14,7 +14,11 @@ describe.each([
     'gets the same status after later attempts and a failover (retention: %i)',
     (count) => {
       const fixture = new SchedulerFixture(Date.UTC(2026, 11, 24))
-      fixture.execute({ kind: 'put-queue', queue: 'w', settings: { retry, retention_jobs: count } })
+      fixture.execute({
+        kind: 'put-queue',
+        queue: 'w',
+        settings: { retry, retention_jobs: count, failed_retention_jobs: count },
+      })
       fixture.put('a', { pattern: '@manually', target: { queue: 'w', retry } })
       fixture.execute(addWork)
       const attempts = (['fail', 'expire', 'release', 'fail', 'complete'] as const).map((end) => {

@@ -1,6 +1,6 @@
 import type { Effect, ServiceContext } from '../../../../state-machine/service/service-machine.ts'
 import { type JobStatus, runMessageEffects } from '../../run-messages.ts'
-import { isFinished, type Job, jobIdOf, STATE_OF_STAGE } from '../job-row.ts'
+import { isFinished, type Job, jobIdOf, LAST_STATE_OF_STAGE, STATE_OF_STAGE } from '../job-row.ts'
 import { truncateError } from '../leases/attempts.ts'
 import type { Queue } from '../queue-store.ts'
 
@@ -9,7 +9,7 @@ const ERROR_LENGTH_MAX = 500
 
 /** Returns the scheduler's view of a job. To the scheduler, a deleted job is cancelled. */
 export function jobStatus(job: Job, { owner, error }: Pick<JobStatus, 'owner' | 'error'> = {}): JobStatus {
-  const state = STATE_OF_STAGE[job.stage]
+  const state = LAST_STATE_OF_STAGE[job.stage]
   return {
     kind: 'status',
     key: job.hash!.join(),
