@@ -35,6 +35,7 @@ const CALLS: Record<string, Record<string, unknown[]>> = {
     fencedBy: [FENCE, OPTIONS],
     'enqueue get find cancelByDeduplicationId cancel retry promote delete waitFor': ['a', 'a', OPTIONS],
     enqueueMany: ['a', [], OPTIONS],
+    'retryMany cancelMany promoteMany deleteMany': ['a', OPTIONS, OPTIONS],
     list: ['a', OPTIONS],
     worker: ['a', work, OPTIONS],
   },

@@ -1,4 +1,5 @@
 import type { Problem } from './generated/paths.ts'
+import { nameError } from './shared-state.ts'
 
 interface MillraceErrorOptions {
   readonly problem?: Partial<Problem> | undefined
@@ -7,7 +8,9 @@ interface MillraceErrorOptions {
 
 /** The base class of the errors that a `Millrace` client throws. */
 export class MillraceError extends Error {
-  override readonly name: string = 'MillraceError'
+  static {
+    nameError(MillraceError, 'MillraceError')
+  }
   /** The HTTP status, if a broker returned the error. */
   readonly status: number | undefined
   /** The problem type, such as `queue-not-found`, if a broker returned the error. */
@@ -28,67 +31,93 @@ export class MillraceError extends Error {
 
 /** The credentials are missing, wrong or expired. */
 export class AuthenticationError extends MillraceError {
-  override readonly name: string = 'AuthenticationError'
+  static {
+    nameError(AuthenticationError, 'AuthenticationError')
+  }
 }
 
 /** The user or API key lacks a permission. */
 export class PermissionDeniedError extends MillraceError {
-  override readonly name: string = 'PermissionDeniedError'
+  static {
+    nameError(PermissionDeniedError, 'PermissionDeniedError')
+  }
 }
 
 /** An argument or option is invalid. Repeating the call cannot succeed. */
 export class InvalidRequestError extends MillraceError {
-  override readonly name: string = 'InvalidRequestError'
+  static {
+    nameError(InvalidRequestError, 'InvalidRequestError')
+  }
 }
 
 /** A job's payload or result exceeds 256 KiB as JSON, or a request exceeds 1 MiB. */
 export class PayloadTooLargeError extends InvalidRequestError {
-  override readonly name: string = 'PayloadTooLargeError'
+  static {
+    nameError(PayloadTooLargeError, 'PayloadTooLargeError')
+  }
 }
 
 /** The limit, counter, job, schedule or webhook does not exist. */
 export class NotFoundError extends MillraceError {
-  override readonly name: string = 'NotFoundError'
+  static {
+    nameError(NotFoundError, 'NotFoundError')
+  }
 }
 
 /** The worker queue does not exist. Create it with `queues.set`. */
 export class QueueNotFoundError extends NotFoundError {
-  override readonly name: string = 'QueueNotFoundError'
+  static {
+    nameError(QueueNotFoundError, 'QueueNotFoundError')
+  }
 }
 
 /** The current state does not allow the change, such as retrying a completed job. */
 export class ConflictError extends MillraceError {
-  override readonly name: string = 'ConflictError'
+  static {
+    nameError(ConflictError, 'ConflictError')
+  }
 }
 
 /** A cap or the user's share of a memory budget is used up. */
 export class QuotaExceededError extends MillraceError {
-  override readonly name: string = 'QuotaExceededError'
+  static {
+    nameError(QuotaExceededError, 'QuotaExceededError')
+  }
 }
 
 /** No broker completed the request in time. A change may or may not have been applied. */
 export class UnavailableError extends MillraceError {
-  override readonly name: string = 'UnavailableError'
+  static {
+    nameError(UnavailableError, 'UnavailableError')
+  }
 }
 
 /** Another client held the lock for the whole wait. */
 export class LockTimeoutError extends MillraceError {
-  override readonly name: string = 'LockTimeoutError'
+  static {
+    nameError(LockTimeoutError, 'LockTimeoutError')
+  }
 }
 
 /** A held lock was lost, so another client may hold it now. */
 export class LockLostError extends MillraceError {
-  override readonly name: string = 'LockLostError'
+  static {
+    nameError(LockLostError, 'LockLostError')
+  }
 }
 
 /** A worker must stop a job: it timed out, it was cancelled, its lease was lost, or the worker is stopping. */
 export class LeaseLostError extends MillraceError {
-  override readonly name: string = 'LeaseLostError'
+  static {
+    nameError(LeaseLostError, 'LeaseLostError')
+  }
 }
 
 /** A job handler did not end after its signal aborted. A worker passes this error to `onError`. */
 export class HungHandlerError extends MillraceError {
-  override readonly name: string = 'HungHandlerError'
+  static {
+    nameError(HungHandlerError, 'HungHandlerError')
+  }
   /** True if hung handlers occupy all slots, so that the process must be restarted. */
   readonly blocksWorker: boolean
 
@@ -100,24 +129,32 @@ export class HungHandlerError extends MillraceError {
 
 /** A job did not finish within the timeout of `jobs.waitFor`. The job is not affected. */
 export class WaitTimeoutError extends MillraceError {
-  override readonly name: string = 'WaitTimeoutError'
+  static {
+    nameError(WaitTimeoutError, 'WaitTimeoutError')
+  }
 }
 
 /** A job completed, but its result was too large, had no JSON form, or did not fit on the broker's disk. */
 export class ResultDroppedError extends MillraceError {
-  override readonly name: string = 'ResultDroppedError'
+  static {
+    nameError(ResultDroppedError, 'ResultDroppedError')
+  }
 }
 
 /** Throw this from a job handler to fail the job without further attempts. */
 export class NonRetryableError extends Error {
-  override readonly name: string = 'NonRetryableError'
+  static {
+    nameError(NonRetryableError, 'NonRetryableError')
+  }
 }
 
 const SNOOZE_MS_MAX = 366 * 86_400_000
 
 /** Throw this from a job handler to run the job again after `delayMs`, without using an attempt. */
 export class SnoozeError extends Error {
-  override readonly name: string = 'SnoozeError'
+  static {
+    nameError(SnoozeError, 'SnoozeError')
+  }
   readonly delayMs: number
 
   /**

@@ -1,8 +1,11 @@
 import type { Problem } from './generated/paths.ts'
+import { nameError } from './shared-state.ts'
 
 /** Thrown for any response that is not 2xx. Carries the RFC 9457 problem details. */
 export class HttpProblemError extends Error {
-  override readonly name = 'HttpProblemError'
+  static {
+    nameError(HttpProblemError, 'HttpProblemError')
+  }
   /** The problem type, such as `urn:millrace:problem:not-found`. */
   readonly type: string
   readonly title: string

@@ -5,7 +5,7 @@ import type { Check, Content, Increment, JobBatch, NewHeader } from '../generate
 import { type CounterValue, counterValue } from '../services/counters.ts'
 import { onAbort } from '../time.ts'
 import { errorOf, parseObject } from '../transport/encoding.ts'
-import type { LocalRequest } from '../transport/node-runtime.ts'
+import { currentTimestamp, type LocalRequest } from '../transport/node-runtime.ts'
 import { fromWire } from '../transport/spelling.ts'
 import { validateRequest } from '../transport/validation.ts'
 
@@ -36,6 +36,8 @@ export class FakeBroker {
   readonly denials = new Set<{ readonly name: string; readonly key: string | undefined }>()
   /** The retry policies of the queues that `queues.set` has saved. */
   readonly retries = new Map<string, Retry | undefined>()
+  /** By job ID. They are not in `recorded`, so that a test can compare that with constants. */
+  readonly enqueueTimes = new Map<string, string>()
   readonly #byKey = new Map<string, { body: unknown; response: object }>()
   #lastId = 0
 
@@ -119,11 +121,12 @@ export class FakeBroker {
         other.queue === queue &&
         other.name === job.name &&
         other.deduplicationId === key &&
-        (!debounce || other.state === 'waiting')
+        (other.state === 'waiting' || (other.state === 'running' && !debounce))
       const holder = key === undefined ? undefined : jobs.findLast(holds)
       const id = holder?.id ?? `job-${++this.#lastId}`
       if (holder === undefined) jobs.push({ id, queue, ...job, state: 'waiting', attempt: 0 })
       else if (debounce) Object.assign(holder, job)
+      if (holder === undefined || debounce) this.enqueueTimes.set(id, currentTimestamp())
       ids.push(id)
       return { id, duplicate: holder !== undefined }
     })

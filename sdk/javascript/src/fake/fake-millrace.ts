@@ -76,10 +76,16 @@ export class FakeMillrace<Types extends QueueTypes<Types> = UntypedQueues> exten
       const isBlocked = parents.some((parent) => parent?.state !== 'completed')
       if (!worker || !isDue || isBlocked || job.queue !== (queue ?? job.queue)) continue
       attempted.push(job)
-      await runAttempt(job, worker.handler, parents as RecordedJob[], {
-        ...this.#broker.retries.get(job.queue),
-        ...job.retry,
-      })
+      const enqueuedAt = this.#broker.enqueueTimes.get(job.id)!
+      await runAttempt(
+        job,
+        (running, signal) => worker.handler({ ...running, enqueuedAt }, signal),
+        parents as RecordedJob[],
+        {
+          ...this.#broker.retries.get(job.queue),
+          ...job.retry,
+        },
+      )
     }
     return attempted
   }
@@ -97,7 +103,7 @@ async function runAttempt(
   const lastAttempt = job.attempt >= attempts
   const atMostOnce = lastAttempt && stalls === 0
   const running = {
-    ...createTestJob(JSON.parse(JSON.stringify(payload)), { ...fields, lastAttempt, atMostOnce }),
+    ...createTestJob(payload, { ...fields, maxAttempts: Math.max(attempts, job.attempt), atMostOnce }),
     dependencyResults: async () => parents.map((parent) => parent.result),
   }
   try {

@@ -21,7 +21,8 @@ export function describeFailure(thrown: unknown): JobFailure {
     if (!isError(thrown)) return failure
     failure.retryable = !(thrown instanceof NonRetryableError)
     const { name: className } = thrown.constructor
-    const isGeneric = ['', 'Error', 'DOMException'].includes(className)
+    // A minifier leaves a class only a few letters of a name.
+    const isGeneric = /^(.{0,2}|Error|DOMException)$/.test(className)
     failure.error_type = String(isGeneric ? thrown.name : className).slice(0, TYPE_LENGTH_MAX)
     if (typeof thrown.stack === 'string') failure.error_stack = truncateStack(thrown.stack, thrown.message)
     const causes = causesOf(thrown).map((cause) =>

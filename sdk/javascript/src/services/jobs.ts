@@ -1,5 +1,14 @@
 import { InvalidRequestError, NotFoundError, WaitTimeoutError } from '../errors.ts'
-import type { EnqueuedJob, Job, JobSummary, ListedJob, Retry } from '../generated/models.ts'
+import type {
+  BulkJobAction,
+  BulkJobResult,
+  EnqueuedJob,
+  Job,
+  JobSummary,
+  ListedJob,
+  Retry,
+} from '../generated/models.ts'
+import type { AsJson } from '../json-types.ts'
 import { backoffMs, sleep } from '../time.ts'
 import { Batcher } from '../transport/batcher.ts'
 import { scopedKey, toJobValue, toJson } from '../transport/encoding.ts'
@@ -10,7 +19,7 @@ import {
   rejectExtraOptions,
   rejectUnknownOptions,
 } from '../transport/options.ts'
-import { type Input, toWire } from '../transport/spelling.ts'
+import { type Input, toWire, wholeMs } from '../transport/spelling.ts'
 import { type Fence, isPermanent, type ListFilter, type Transport } from '../transport/transport.ts'
 import type { JobHandler, JobHandlers } from './job-handlers.ts'
 import { guardResult } from './job-result.ts'
@@ -21,13 +30,13 @@ import { Worker, type WorkerOptions } from './worker.ts'
 export interface JobOptions {
   /** The kind of job, such as `send-email`. A worker selects its handler by this name. */
   readonly name?: string | undefined
-  /** How long to wait before a worker can take the job. A negative delay counts as 0. Default: 0. */
+  /** How long to wait before a worker can take the job. A fraction is rounded up, and a negative delay counts as 0. Default: 0. */
   readonly delayMs?: number | undefined
   /** When a worker can take the job, instead of `delayMs`. A string is an RFC 3339 timestamp. */
   readonly runAt?: Date | string | undefined
   /** From 0 to 9. Workers receive jobs with a higher priority first. Default: 0. */
   readonly priority?: number | undefined
-  /** If a job with this ID and `name` is unfinished or was enqueued recently, you get that job instead of a new one. */
+  /** If a job with this ID and `name` is unfinished, you get that job instead of a new one. See also `idempotencyKey`. */
   readonly deduplicationId?: Key | undefined
   /** Replaces a job with the same `name` and `deduplicationId` that is not running, or runs after one that is. */
   readonly debounce?: boolean | undefined
@@ -74,9 +83,9 @@ export type UntypedQueues = Record<string, { readonly payload: unknown }>
 
 type ResultOf<Type> = Type extends { readonly result: infer Result } ? Result : unknown
 type TypedJob<Type extends { readonly payload: unknown }> = Job & {
-  payload: Type['payload']
+  payload: AsJson<Type['payload']>
   /** Reading it throws `ResultDroppedError` if the job completed, but its result could not be stored. */
-  result: ResultOf<Type> | null
+  result: AsJson<ResultOf<Type>> | null
 }
 
 interface WaitOptions {
@@ -89,6 +98,19 @@ interface WaitOptions {
 interface LookupOptions {
   /** The name of the job, or `''` for a job without one. Default: any name. */
   readonly name?: string | undefined
+}
+
+/**
+ * The conditions that select the jobs of a bulk action, all of which must hold. `{}` selects all jobs. With `dryRun`,
+ * the action only counts.
+ */
+export type JobFilter = Input<Omit<BulkJobAction, 'action' | 'cursor'>>
+
+/** The outcome of a bulk action. */
+export interface BulkResult {
+  readonly changed: number
+  /** The number of selected jobs whose state did not allow the action. */
+  readonly skipped: number
 }
 
 const FINISHED_STATES: readonly Job['state'][] = ['completed', 'failed', 'cancelled']
@@ -173,8 +195,9 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
   /** Yields the jobs of a queue that match a filter, newest first, with their payloads and last errors. */
   list<Name extends keyof Types & string>(
     queue: Name,
-    filter: ListFilter<'/v1/queues/{queue}/jobs'> = {},
-  ): AsyncGenerator<ListedJob & { payload: Types[Name]['payload'] }> {
+    filter?: ListFilter<'/v1/queues/{queue}/jobs'>,
+  ): AsyncGenerator<ListedJob & { payload: AsJson<Types[Name]['payload']> }>
+  list(queue: string, filter: ListFilter<'/v1/queues/{queue}/jobs'> = {}): AsyncGenerator<ListedJob> {
     return this.#transport.list('/v1/queues/{queue}/jobs', 'jobs', { path: { queue }, query: filter })
   }
 
@@ -200,14 +223,9 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
     deduplicationId: Key,
     options: LookupOptions = {},
   ): Promise<boolean> {
-    const body = { action: 'cancel', ...deduplicationFilter(deduplicationId, options) } as const
-    const input = { path: { queue }, body }
-    const { changed } = await this.#transport.request(
-      'post /v1/queues/{queue}/job-actions',
-      input,
-      this.#policy,
+    return (
+      (await this.#changeMany('cancel', queue, deduplicationFilter(deduplicationId, options))).changed > 0
     )
-    return changed > 0
   }
 
   /** Cancels an unfinished job. If the job is running, its handler's signal aborts at the next renewal. */
@@ -246,8 +264,29 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
     )
   }
 
+  /** Returns the failed jobs that match a filter to their queue. With `state: 'cancelled'`, it selects those instead. */
+  retryMany(queue: keyof Types & string, filter: JobFilter, ...extra: []): Promise<BulkResult> {
+    return this.#changeMany('retry', queue, filter, extra)
+  }
+
+  /** Cancels the unfinished jobs that match a filter. */
+  cancelMany(queue: keyof Types & string, filter: JobFilter, ...extra: []): Promise<BulkResult> {
+    return this.#changeMany('cancel', queue, filter, extra)
+  }
+
+  /** Makes the delayed jobs that match a filter available to workers now. */
+  promoteMany(queue: keyof Types & string, filter: JobFilter, ...extra: []): Promise<BulkResult> {
+    return this.#changeMany('promote', queue, filter, extra)
+  }
+
+  /** Deletes the jobs that match a filter. Without a `state`, that includes waiting and running jobs. */
+  deleteMany(queue: keyof Types & string, filter: JobFilter, ...extra: []): Promise<BulkResult> {
+    return this.#changeMany('delete', queue, filter, extra)
+  }
+
   /**
-   * Polls until a job is completed, failed or cancelled, and returns it.
+   * Polls until a job is completed, failed or cancelled, and returns it. For 10 s after the job's end, that works even
+   * if retention has removed it.
    * @throws WaitTimeoutError if the job is unfinished after `timeoutMs`
    */
   waitFor<Name extends keyof Types & string>(
@@ -260,10 +299,10 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
     const { timeoutMs = Number.POSITIVE_INFINITY, signal } = options
     const { runtime, closed } = this.#transport
     const deadlineMs = runtime.monotonicMs() + timeoutMs
-    const path = { queue, id }
+    const input = { path: { queue, id }, query: { includeExpired: true } }
     for (let pollCount = 0; ; pollCount++) {
       const job = await this.#transport
-        .request('get /v1/queues/{queue}/jobs/{id}', { path }, { signal, requiredField: 'state' })
+        .request('get /v1/queues/{queue}/jobs/{id}', input, { signal, requiredField: 'state' })
         .catch((error: unknown) => {
           if (isPermanent(error) || signal?.aborted || runtime.monotonicMs() >= deadlineMs) throw error
           return null
@@ -311,6 +350,28 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
     return worker
   }
 
+  /** Runs the steps of a bulk action, each of which is atomic. Jobs that are enqueued meanwhile are not selected. */
+  async #changeMany(
+    action: BulkJobAction['action'],
+    queue: string,
+    filter: JobFilter,
+    extra: readonly unknown[] = [],
+  ): Promise<BulkResult> {
+    rejectLooseFilter(filter)
+    const total = { changed: 0, skipped: 0 }
+    for (let cursor: string | null = ''; cursor !== null; ) {
+      const step: BulkJobResult = await this.#transport.request(
+        'post /v1/queues/{queue}/job-actions',
+        { path: { queue }, body: { ...filter, action, cursor }, extra },
+        this.#policy,
+      )
+      total.changed += step.changed
+      total.skipped += step.skipped
+      cursor = step.next
+    }
+    return total
+  }
+
   #sendOne(queue: string, body: string, idempotencyKey?: string): Promise<EnqueuedJob> {
     const policy = { fence: this.#policy.fence, idempotencyKey }
     return this.#transport.call('post', '/v1/queues/{queue}/jobs', { path: { queue }, body }, policy)
@@ -323,10 +384,24 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
   }
 }
 
+/** A missing filter or an undefined condition would be omitted from the request, which would then select more jobs. */
+function rejectLooseFilter(filter: JobFilter): void {
+  if (typeof filter !== 'object' || filter === null || Symbol.iterator in filter)
+    throw new InvalidRequestError(
+      "a bulk action needs a filter, such as { state: 'failed' }, or {} for all jobs",
+    )
+  for (const [name, value] of Object.entries(filter))
+    if (value === undefined && name !== 'dryRun')
+      throw new InvalidRequestError(
+        `the filter's ${name} is undefined: omit it to select jobs with any value`,
+      )
+}
+
 /** An undefined ID would be omitted from the request, which would then select every job. */
 function deduplicationFilter(id: Key, options: LookupOptions) {
   rejectUnknownOptions(options, ['name'])
-  if (typeof keyText(id) === 'string') return { deduplicationId: id, name: options.name }
+  if (typeof keyText(id) === 'string')
+    return { deduplicationId: id, ...(options.name !== undefined && { name: options.name }) }
   throw new InvalidRequestError(`the deduplication ID must be a string or an integer; got ${typeof id}`)
 }
 
@@ -343,13 +418,13 @@ function encodeJob(payload: unknown, options: JobOptions | undefined): string {
   const { delayMs, retry } = expandAtMostOnce(options)
   return withFields(json, {
     name: options.name,
-    delay_ms: typeof delayMs === 'number' && delayMs < 0 ? 0 : delayMs,
+    delay_ms: wholeMs('delay_ms', delayMs),
     run_at: options.runAt,
     priority: options.priority,
     deduplication_id: keyText(options.deduplicationId),
     debounce: options.debounce,
     retry: retry && toWire({ $ref: 'Retry' }, retry),
-    timeout_ms: options.timeoutMs,
+    timeout_ms: wholeMs('timeout_ms', options.timeoutMs),
     group: keyText(options.group),
     depends_on: options.dependsOn,
   })

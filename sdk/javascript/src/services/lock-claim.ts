@@ -4,6 +4,7 @@ import { DEFAULT_LEASE_MS, Lease, leaseTiming } from '../lease.ts'
 import { onAbort, sleep } from '../time.ts'
 import { FOREIGN_TYPE } from '../transport/encoding.ts'
 import { processName, uniqueId } from '../transport/node-runtime.ts'
+import { wholeMs } from '../transport/spelling.ts'
 import { isPermanent, LONG_POLL_MS_MAX, type Transport } from '../transport/transport.ts'
 
 /** The options for acquiring a distributed lock. */
@@ -63,7 +64,7 @@ export class LockClaim {
     this.#transport = transport
     this.#path = { name }
     this.#options = options
-    this.#ttlMs = options.ttlMs ?? DEFAULT_LEASE_MS
+    this.#ttlMs = wholeMs('ttl_ms', options.ttlMs ?? DEFAULT_LEASE_MS)
   }
 
   /**
@@ -142,7 +143,7 @@ export class LockClaim {
   /** Sends one long poll, which may wait for less than `remainingMs`. */
   #acquire(remainingMs: number): Promise<HeldLock> {
     const { owner = processName(), data, delayMs, limit, signal } = this.#options
-    const lock = { owner, data, ttl_ms: this.#ttlMs, delay_ms: delayMs, limit }
+    const lock = { owner, data, ttl_ms: this.#ttlMs, delay_ms: wholeMs('delay_ms', delayMs), limit }
     const body = { request_id: this.#requestId, ...lock, wait_ms: Math.min(remainingMs, WAIT_MS_MAX) }
     const waitMs = Math.min(remainingMs, LONG_POLL_MS_MAX)
     // A waiting request with a key would outlive its connection, and win the lock for a client that is gone.

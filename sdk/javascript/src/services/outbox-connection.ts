@@ -1,4 +1,5 @@
 import { InvalidRequestError } from '../errors.ts'
+import { shared } from '../shared-state.ts'
 
 type Values = (string | null)[]
 type Query = (text: string, values: Values) => PromiseLike<unknown>
@@ -37,7 +38,7 @@ const ADVICE = {
 }
 
 /** The latest insert of each transaction. Without a queue, a row could overtake one that needs a second run. */
-const lastInserts = new WeakMap<object, Promise<void>>()
+const lastInserts = shared('outbox-inserts', new WeakMap<object, Promise<void>>())
 
 /** Adapts a Drizzle transaction for `millrace.outbox`. Import `sql` from `drizzle-orm`. */
 export function fromDrizzle<Statement>(

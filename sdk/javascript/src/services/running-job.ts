@@ -1,9 +1,13 @@
 import type { LeasedJob } from '../generated/models.ts'
+import type { AsJson } from '../json-types.ts'
+import { toJobValue } from '../transport/encoding.ts'
+import { currentTimestamp } from '../transport/node-runtime.ts'
 import { rejectUnknownOptions } from '../transport/options.ts'
 
 /** The job that a handler receives. You can destructure its functions. */
 export interface RunningJob<Payload = unknown> extends LeasedJob {
-  payload: Payload
+  /** The payload as JSON delivers it. A `Date`, for example, is a string. */
+  payload: AsJson<Payload>
   /** Reports the attempt's progress, from 0 to 100. The worker sends it in the background. */
   readonly progress: (percent: number) => void
   /** Adds a line to the attempt's log, which keeps its last 4,000 characters. */
@@ -26,7 +30,7 @@ export interface TestJob<Payload = unknown> extends RunningJob<Payload> {
   readonly logLines: readonly string[]
 }
 
-/** Creates a job that you can pass to a handler without a broker. `options` sets fields such as `name`. */
+/** Creates a job that you can pass to a handler without a broker. Its payload passes through JSON. `options` sets fields such as `name`. */
 export function createTestJob<Payload>(
   payload: Payload,
   options: Partial<Omit<LeasedJob, 'payload'>> & { readonly dependencyResults?: readonly unknown[] } = {},
@@ -35,7 +39,9 @@ export function createTestJob<Payload>(
     'id',
     'token',
     'attempt',
+    'maxAttempts',
     'lastAttempt',
+    'enqueuedAt',
     'atMostOnce',
     'name',
     'deduplicationId',
@@ -51,14 +57,17 @@ export function createTestJob<Payload>(
   ])
   const progressValues: number[] = []
   const logLines: string[] = []
+  const { attempt = 1, maxAttempts = options.lastAttempt ? attempt : Math.max(3, attempt + 1) } = options
   return {
     id: 'test',
     token: 1,
-    attempt: 1,
-    lastAttempt: false,
+    attempt,
+    maxAttempts,
+    lastAttempt: attempt >= maxAttempts,
     atMostOnce: false,
+    enqueuedAt: currentTimestamp(),
     ...options,
-    payload,
+    payload: JSON.parse(toJobValue("the job's payload", payload)),
     progressValues,
     logLines,
     progress: (percent) => void progressValues.push(validPercent(percent)),

@@ -1,7 +1,9 @@
+import { types } from 'node:util'
 import { HungHandlerError, LeaseLostError, UnavailableError } from '../errors.ts'
 import type { LeasedJob } from '../generated/models.ts'
 import type { JobReportResult, LeasedJobs, NextJobsRequest } from '../generated/paths.ts'
 import type { RequestInput } from '../http-client.ts'
+import type { AsJson } from '../json-types.ts'
 import { DEFAULT_LEASE_MS, leaseTiming } from '../lease.ts'
 import { backoffMs, sleep } from '../time.ts'
 import { BATCH_ITEMS_MAX, Batcher } from '../transport/batcher.ts'
@@ -40,7 +42,7 @@ export interface WorkerOptions<Payload = unknown> {
    * log a job's final failure with `console.error`, and an attempt that will be retried with `console.warn`.
    */
   readonly onOutcome?:
-    | ((job: LeasedJob & { payload: Payload }, outcome: AttemptOutcome, error?: unknown) => void)
+    | ((job: LeasedJob & { payload: AsJson<Payload> }, outcome: AttemptOutcome, error?: unknown) => void)
     | undefined
 }
 
@@ -237,7 +239,7 @@ export class Worker {
   #notify(job: LeasedJob, outcome: AttemptOutcome, error: unknown): void {
     try {
       const returned: unknown = this.#onOutcome(job, outcome, error)
-      if (returned instanceof Promise) returned.catch(logCallbackError)
+      if (types.isPromise(returned)) returned.catch(logCallbackError)
     } catch (thrown) {
       logCallbackError(thrown)
     }

@@ -113,12 +113,13 @@ const ERROR_BY_STATUS: Readonly<Record<number, typeof MillraceError>> = {
 export const FOREIGN_TYPE = 'about:blank'
 
 /** Returns the typed error for an RFC 9457 problem. */
-export function errorOf(problem: Problem): MillraceError {
+export function errorOf(problem: Problem, message = problem.detail): MillraceError {
   const { type, status, detail } = problem
   // Callers act on these errors, but only a broker knows the state of a resource.
-  if (type === FOREIGN_TYPE && [404, 409, 412].includes(status)) return new MillraceError(detail, { problem })
+  if (type === FOREIGN_TYPE && [404, 409, 412].includes(status))
+    return new MillraceError(message, { problem })
   const isCounterCap = /:not-counted$/.test(type) && !/overflow/.test(detail)
-  if (isCounterCap || /too-many/.test(type)) return new QuotaExceededError(detail, { problem })
-  if (/:queue-not-found$/.test(type)) return new QueueNotFoundError(detail, { problem })
-  return new (ERROR_BY_STATUS[status] ?? MillraceError)(detail, { problem })
+  if (isCounterCap || /too-many/.test(type)) return new QuotaExceededError(message, { problem })
+  if (/:queue-not-found$/.test(type)) return new QueueNotFoundError(message, { problem })
+  return new (ERROR_BY_STATUS[status] ?? MillraceError)(message, { problem })
 }

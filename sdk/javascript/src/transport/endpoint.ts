@@ -3,6 +3,7 @@ import { createSecureContext, type SecureContextOptions } from 'node:tls'
 import type { Client } from 'undici'
 import { authorizationHeader, type HttpCredentials } from '../credentials.ts'
 import { AuthenticationError, MillraceError } from '../errors.ts'
+import { nameError } from '../shared-state.ts'
 import { type ClientTime, onAbort } from '../time.ts'
 import { parseObject } from './encoding.ts'
 import type { MillraceOptions } from './options.ts'
@@ -135,7 +136,11 @@ export class Endpoint {
 }
 
 /** The failure of an attempt that received no complete response in time. */
-export class AttemptTimeout extends Error {}
+export class AttemptTimeout extends Error {
+  static {
+    nameError(AttemptTimeout, 'AttemptTimeout')
+  }
+}
 
 /** Sends a request through undici's dispatcher API, which creates no streams and follows no redirects. */
 function dispatch(

@@ -1,5 +1,6 @@
 import { createHash, randomUUID } from 'node:crypto'
 import { hostname } from 'node:os'
+import { shared } from '../shared-state.ts'
 import { type ClientTime, SYSTEM_TIME } from '../time.ts'
 
 /** The clock, timers and event loop of a `Millrace` client. Replace them in tests. */
@@ -29,12 +30,17 @@ export function uniqueId(): string {
   return randomUUID()
 }
 
+/** Returns the wall-clock time as an RFC 3339 timestamp. */
+export function currentTimestamp(): string {
+  return new Date().toISOString()
+}
+
 export function sha256Hex(text: string): string {
   return createHash('sha256').update(text).digest('hex')
 }
 
 /** Containers can share both a host name and a process ID. */
-const PROCESS_SUFFIX = uniqueId().slice(0, 8)
+const PROCESS_SUFFIX = shared('process-suffix', uniqueId().slice(0, 8))
 
 /** Returns the default owner of this process's locks and job leases. */
 export function processName(): string {

@@ -1,11 +1,14 @@
 /** Converts between the client's camelCase and the snake_case of the HTTP API. User data is never renamed. */
-import { SCHEMAS, USER_DATA_FIELDS } from '../generated/schemas.ts'
+import { types } from 'node:util'
+import { InvalidRequestError } from '../errors.ts'
+import { REQUESTS, SCHEMAS, USER_DATA_FIELDS } from '../generated/schemas.ts'
+import type { WireRequest } from './endpoint.ts'
 import { camelCase, type Key, keyText, rejectUnknownOptions } from './options.ts'
 import type { Schema } from './schema.ts'
 
 const KEY_FIELDS = ['key', 'group', 'tenant', 'deduplicationId'] as const
 
-/** An argument. It also accepts readonly arrays, `undefined` for an optional field, and integers as keys. */
+/** An argument. It also accepts readonly arrays, `undefined` for an optional field, integers as keys, and dates as times. */
 export type Input<Value> = Value extends readonly (infer Item)[]
   ? readonly Input<Item>[]
   : Value extends object
@@ -14,6 +17,7 @@ export type Input<Value> = Value extends readonly (infer Item)[]
           | Input<Value[Name]>
           | (undefined extends Value[Name] ? undefined : never)
           | (Name extends (typeof KEY_FIELDS)[number] ? Key : never)
+          | (Name extends 'since' | 'until' ? Date : never)
       }
     : Value
 
@@ -22,6 +26,7 @@ export type Input<Value> = Value extends readonly (infer Item)[]
  * @throws InvalidRequestError for any other field
  */
 export function toWire(schema: Schema | undefined, value: unknown): unknown {
+  if (types.isDate(value)) return value.toJSON() ?? String(value)
   if (schema === undefined || value === undefined || value === null) return value
   const { items, properties } = schema.$ref ? SCHEMAS[schema.$ref]! : schema
   if (items && Array.isArray(value)) return value.map((item) => toWire(items, item))
@@ -34,9 +39,47 @@ export function toWire(schema: Schema | undefined, value: unknown): unknown {
     const wireName = wireNames[names.indexOf(name)]!
     fields[wireName] = KEY_FIELDS.includes(name as 'key')
       ? keyText(field)
-      : toWire(properties[wireName], field)
+      : toWire(properties[wireName], wholeMs(wireName, field))
   }
   return fields
+}
+
+/**
+ * Rounds a duration up to whole milliseconds, and a negative delay to 0, because applications compute both. Returns the
+ * value of any other field unchanged.
+ * @throws InvalidRequestError if a duration is NaN or infinite, which JSON would turn into null
+ */
+export function wholeMs<Value>(wireName: string, value: Value): Value | number {
+  if (typeof value !== 'number' || !wireName.endsWith('_ms')) return value
+  if (!Number.isFinite(value))
+    throw new InvalidRequestError(`${camelCase(wireName)} must be a finite number; got ${value}`)
+  return Math.ceil(wireName === 'delay_ms' ? Math.max(0, value) : value)
+}
+
+let schemaText: string | undefined
+
+/**
+ * Rewrites a broker's error text in the names of the client's options, such as `retry.delayMs`. A word stays if
+ * it is also a value in the request, such as the name of a queue called `dead_letter`.
+ */
+export function inOptionNames(
+  detail: string,
+  { target, body }: Pick<WireRequest, 'target' | 'body'>,
+): string {
+  schemaText ??= JSON.stringify([REQUESTS, SCHEMAS])
+  const values = `${target.replace(/[?&]\w+=/g, ' ')} ${body?.replace(/[{,]"\w+":/g, ' ')}`
+  const isField = (word: string) => schemaText!.includes(`"${word}":{`) && !values.includes(word)
+  // A path starts with an index if the client has combined several calls. `for` is the `duration` of `limits.block`.
+  const optionAt = (path: string) =>
+    path
+      .replace(/^\d+\//, '')
+      .replace(/^for$/, 'duration')
+      .replace(/\/(\d+)\b/g, '[$1]')
+      .replaceAll('/', '.')
+  return detail
+    .replace(/^the request body at (\S+)/, (_, path: string) => optionAt(path))
+    .replace(/\b[a-z]+(_[a-z\d]+)+\b/g, (word) => (isField(word) ? camelCase(word) : word))
+    .replaceAll('Idempotency-Key', 'idempotencyKey')
 }
 
 /** Returns a copy of a response with its fields in camelCase. */

@@ -89,6 +89,14 @@ interface Failure {
   readonly retryAfterMs: number
 }
 
+/** How a transport presents the responses of a broker. */
+interface ResponseReader {
+  /** Converts the text of a response to an object, or to null if it is not a JSON object. */
+  parse(text: string): object | null
+  /** Returns the message of the error for an invalid or conflicting request. Default: the broker's text. */
+  reword(detail: string, request: WireRequest): string
+}
+
 /** Classifies a response as a success, a failure to retry, or a final error. */
 type Interpreter<Body> = (response: WireResponse, origin: string) => { body: Body } | Failure | MillraceError
 
@@ -109,7 +117,8 @@ export class Transport {
   readonly checkTimeoutMs: number
   readonly #isRouting: boolean
   readonly #endpoints: readonly Endpoint[]
-  readonly #parse: typeof parseObject
+  readonly #parse: ResponseReader['parse']
+  readonly #reword: ResponseReader['reword']
   readonly #requestTimeoutMs: number
   readonly #retryTimeoutMs: number
   readonly #closed = new AbortController()
@@ -122,9 +131,13 @@ export class Transport {
   /** If true, the TLS settings are right, and a failed handshake is an outage like any other. */
   #hasResponse = false
 
-  /** `parse` converts the text of a response to an object, or to null if it is not a JSON object. */
-  constructor(options: MillraceOptions, runtime: ClientRuntime, parse = parseObject) {
-    this.#parse = parse
+  constructor(
+    options: MillraceOptions,
+    runtime: ClientRuntime,
+    { parse, reword }: Partial<ResponseReader> = {},
+  ) {
+    this.#parse = parse ?? parseObject
+    this.#reword = reword ?? ((detail) => detail)
     this.runtime = runtime
     const urls = parseUrls(options.url)
     this.#endpoints = urls.map((url) => new Endpoint(url, options, runtime))
@@ -208,7 +221,9 @@ export class Transport {
     }
     const route = this.#isRouting ? (policy.route ?? routeOfPath(template, path)) : undefined
     const interpret: Interpreter<object> = (response, origin) =>
-      interpretJson(response, origin, this.#parse(response.text), policy.requiredField)
+      interpretJson(response, origin, this.#parse(response.text), policy.requiredField, (detail) =>
+        this.#reword(detail, request),
+      )
     const send = (startMs: number) => {
       const sendAttempts = () => this.#send(request, policy, startMs, interpret, route)
       if (policy.idempotencyKey !== undefined) headers['idempotency-key'] = policy.idempotencyKey
@@ -430,12 +445,16 @@ function interpretJson(
   origin: string,
   body: object | null,
   requiredField: string | undefined,
+  reword: (detail: string) => string,
 ): ReturnType<Interpreter<object>> {
   if (status < 300 && body !== null && (requiredField === undefined || requiredField in body)) return { body }
   const detail = `${origin} returned HTTP status ${status} without a Millrace response`
   const isFromBroker = String((body as Problem | null)?.type).startsWith('urn:millrace:')
   const problem = { type: FOREIGN_TYPE, title: '', detail, ...(isFromBroker && body), status }
-  const cause = errorOf(problem)
+  const cause = errorOf(
+    problem,
+    [400, 409, 422].includes(status) ? reword(String(problem.detail)) : undefined,
+  )
   const canRetry = RETRYABLE_STATUSES.includes(status) || /:idempotency-key-in-progress$/.test(problem.type)
   const retryAfterMs = Number(headers['retry-after']) * 1000 || 0
   return canRetry ? { cause, problem, wasSent: true, retryAfterMs } : cause
