@@ -1,4 +1,6 @@
-import { type BuildOptions, build } from 'esbuild'
+import { readFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { type BuildOptions, build, type Plugin, transform } from 'esbuild'
 import { bundledLicenses } from './bundled-licenses.ts'
 
 const reexport = (path: string): Buffer => Buffer.from(`export * from './${path}'\n`)
@@ -12,6 +14,25 @@ function loadBuiltin(id) {
   throw Object.assign(new Error("No such built-in module: " + id), { code: "ERR_UNKNOWN_BUILTIN_MODULE" });
 }
 `
+
+/** Makes undici import the globals of Node.js that Jest's jsdom environment removes or replaces. */
+const IMPORT_GLOBALS: Plugin = {
+  name: 'import-globals',
+  setup(build) {
+    build.onLoad({ filter: /node_modules\/undici\/.*\.js$/ }, async ({ path }) => {
+      const source = await readFile(path, 'utf8')
+      const imports = Object.entries({
+        'node:timers': /\b(set|clear)(Timeout|Immediate)\(/g,
+        'node:util': /(?<=new )Text(De|En)coder\(/g,
+      }).flatMap(([module, calls]) =>
+        [...new Set(source.match(calls))].map(
+          (call) => `\nvar { ${call.slice(0, -1)} } = require('${module}')`,
+        ),
+      )
+      return { contents: source.replace("'use strict'", (directive) => `${directive}${imports.join('')};`) }
+    })
+  },
+}
 
 /**
  * Bundles the compiled JavaScript SDK, and returns its files by name. On Node.js, the ES module re-exports the
@@ -37,6 +58,7 @@ export async function bundleSdk(root: string): Promise<Map<string, Buffer>> {
       target: 'node20',
       format: 'cjs',
       external: ['@opentelemetry/api'],
+      plugins: [IMPORT_GLOBALS],
     }),
   ])
   return new Map([
@@ -49,9 +71,21 @@ export async function bundleSdk(root: string): Promise<Map<string, Buffer>> {
   ])
 }
 
-/** Converts the SDK's declaration files to CommonJS, and adds re-exports for its two ES modules. */
+/** Returns the files of `millrace-client/nestjs`. Each format loads NestJS as an application in that format does. */
+export async function compileNestModule(root: string): Promise<[string, Buffer][]> {
+  const source = await readFile(join(root, 'dist/sdk/javascript/src/nestjs.js'), 'utf8')
+  const { code } = await transform(source.replace('./node-client.js', './node-client.cjs'), { format: 'cjs' })
+  return [
+    ['nestjs.js', Buffer.from(source)],
+    ['nestjs.cjs', Buffer.from(code)],
+  ]
+}
+
+/** Converts the SDK's declaration files to CommonJS, and adds re-exports for its ES modules. */
 export function sdkDeclarations(declarations: ReadonlyMap<string, Buffer>): Map<string, Buffer> {
-  const files = new Map(['client', 'node-client'].map((name) => [`${name}.d.ts`, reexport(`${name}.cjs`)]))
+  const files = new Map(
+    ['client', 'node-client', 'nestjs'].map((name) => [`${name}.d.ts`, reexport(`${name}.cjs`)]),
+  )
   for (const [path, contents] of declarations)
     files.set(
       path.replace(/ts$/, 'cts'),

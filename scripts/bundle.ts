@@ -3,7 +3,7 @@ import { basename, dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { bundleConsole } from './bundle-console.ts'
 import { bundleProgram } from './bundle-program.ts'
-import { bundleSdk, sdkDeclarations } from './bundle-sdk.ts'
+import { bundleSdk, compileNestModule, sdkDeclarations } from './bundle-sdk.ts'
 
 /**
  * Builds the contents of the npm packages: bundles of the CLI, the library and the SDK, and the public type
@@ -23,9 +23,10 @@ const DEVELOPMENT_PACKAGES = Object.keys(manifest.devDependencies)
 
 const sdk = await bundleSdk(join(dist, '..'))
 const sdkTypes = sdkDeclarations(
-  await collectDeclarations(join(dist, 'sdk/javascript/src'), 'node-client.d.ts'),
+  await collectDeclarations(join(dist, 'sdk/javascript/src'), 'node-client.d.ts', 'nestjs.d.ts'),
 )
-await replaceFolder(join(dist, '../sdk/javascript/dist'), new Map([...sdk, ...sdkTypes]))
+const nestModule = await compileNestModule(join(dist, '..'))
+await replaceFolder(join(dist, '../sdk/javascript/dist'), new Map([...sdk, ...nestModule, ...sdkTypes]))
 
 // The broker's package exports the same SDK files as `millrace/client`.
 const bundle = new Map(sdk)

@@ -333,6 +333,7 @@ export const ENTRIES = [
   'src/kafka-client/retries/consumer.ts',
   'sdk/javascript/src/client.ts',
   'sdk/javascript/src/node-client.ts',
+  'sdk/javascript/src/nestjs.ts',
 ]
 
 /** Files that are offered to service authors, even if no built-in service uses them. */
@@ -432,14 +433,23 @@ export const EDGES: readonly Edge[] = [
   { files: ['sdk/javascript/src/time.ts'], modules: [], calls: ['clock', 'random', 'timer'] },
   {
     files: ['sdk/javascript/src/transport/'],
-    modules: ['node:crypto', 'node:events', 'node:os', 'node:querystring', 'node:tls'],
-    calls: ['console', 'process', 'random', 'timer'],
+    modules: [
+      'node:crypto',
+      'node:events',
+      'node:os',
+      'node:querystring',
+      'node:timers',
+      'node:tls',
+      'node:util',
+    ],
+    calls: ['clock', 'console', 'process', 'random', 'timer'],
   },
   {
     files: [
       'sdk/javascript/src/fake/fake-broker.ts',
       'sdk/javascript/src/services/job-attempt.ts',
       'sdk/javascript/src/services/job-failure.ts',
+      'sdk/javascript/src/services/worker.ts',
     ],
     modules: ['node:util'],
   },

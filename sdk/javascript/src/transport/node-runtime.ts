@@ -1,5 +1,7 @@
 import { createHash, randomUUID } from 'node:crypto'
+import { setMaxListeners } from 'node:events'
 import { hostname } from 'node:os'
+import { setImmediate } from 'node:timers'
 import { shared } from '../shared-state.ts'
 import { type ClientTime, SYSTEM_TIME } from '../time.ts'
 
@@ -23,7 +25,17 @@ export interface LocalRequest {
 
 export const NODE_RUNTIME: ClientRuntime = {
   ...SYSTEM_TIME,
+  // Jest's jsdom environment removes the global of this name.
   defer: (callback) => void setImmediate(callback),
+}
+
+/** Turns off Node's warning about the number of a signal's listeners. */
+export function allowManyListeners(signal: AbortSignal): void {
+  try {
+    setMaxListeners(0, signal)
+  } catch {
+    // A test environment such as jsdom has its own AbortSignal, which has no such warning.
+  }
 }
 
 export function uniqueId(): string {

@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events'
 import { MillraceError, QuotaExceededError, UnavailableError } from '../errors.ts'
 import type { Operations } from '../generated/models.ts'
 import type { Paths, Problem } from '../generated/paths.ts'
@@ -15,7 +14,7 @@ import {
   withinSize,
 } from './encoding.ts'
 import { Endpoint, type WireRequest, type WireResponse } from './endpoint.ts'
-import { type ClientRuntime, uniqueId } from './node-runtime.ts'
+import { allowManyListeners, type ClientRuntime, uniqueId } from './node-runtime.ts'
 import { type MillraceOptions, parseUrls, rejectExtraOptions, validInteger } from './options.ts'
 import { type Leader, type Route, Router } from './router.ts'
 import { fromWire, type Input, toWire } from './spelling.ts'
@@ -160,7 +159,7 @@ export class Transport {
     this.#requestTimeoutMs = validInteger('requestTimeoutMs', options.requestTimeoutMs ?? 5_000, 1)
     this.#retryTimeoutMs = validInteger('retryTimeoutMs', options.retryTimeoutMs ?? 15_000, 0)
     this.checkTimeoutMs = validInteger('checkTimeoutMs', options.checkTimeoutMs ?? 1_000, 1)
-    setMaxListeners(0, this.closed)
+    allowManyListeners(this.closed)
   }
 
   /** Aborts when the transport is closed. */
