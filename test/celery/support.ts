@@ -3,10 +3,10 @@ import { onTestFinished } from 'vitest'
 import { startHttpBroker } from '../sdk/brokers.ts'
 import { CELERY_PACKAGES } from '../support/clients/client-versions.ts'
 import { installPython } from '../support/clients/python-environment.ts'
-import { Child, type RunOptions, run, startChild } from '../support/runtime/child-process.ts'
+import { Child, type RunOptions, run } from '../support/runtime/child-process.ts'
 import { freePorts } from '../support/runtime/free-ports.ts'
 import { packageRoot } from '../support/runtime/package-root.ts'
-import { testDirectory } from '../support/runtime/test-directory.ts'
+import { startRedisServer } from '../support/runtime/redis-server.ts'
 
 export { CELERY_VERSION } from '../support/clients/client-versions.ts'
 
@@ -25,11 +25,9 @@ export async function startCeleryBroker(settings: Record<string, string> = {}) {
 
 /** Starts Redis for the current test, to compare with. Resolves to its URL. */
 export async function startRedis(): Promise<string> {
-  const port = (await freePorts(1))[0]!
-  const args = ['--bind', '127.0.0.1', '--port', `${port}`, '--save', '', '--dir', testDirectory()]
-  const { child } = await startChild('redis-server', args, { pattern: /Ready to accept/, withinMs: 30_000 })
-  onTestFinished(async () => void (await child.kill('SIGKILL')))
-  return `redis://127.0.0.1:${port}/0`
+  const { url, kill } = await startRedisServer()
+  onTestFinished(kill)
+  return url
 }
 
 /** A `celery` command in its own process group, which is killed at the end of the current test. */

@@ -24,6 +24,10 @@ export function findCurl(): ExternalClient {
   return describeClient('curl', runs('curl', ['--version']) ? 'curl' : null, 'curl')
 }
 
+export function findRedisServer(): ExternalClient {
+  return describeClient('Redis', runs('redis-server', ['--version']) ? 'redis-server' : null, 'redis-server')
+}
+
 export function findRedisCli(): ExternalClient {
   return describeClient('redis-cli', runs('redis-cli', ['--version']) ? 'redis-cli' : null, 'redis-tools')
 }
