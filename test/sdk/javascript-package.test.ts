@@ -72,6 +72,61 @@ it('has the same classes for import and require, and lets the process exit', asy
   expect(await outputOf(program)).toBe('true\n')
 })
 
+it('recognizes the errors of a second, minified copy', async () => {
+  const contents = "export * from './node_modules/millrace-client/dist/node-client.cjs'"
+  const stdin = { contents, resolveDir: directory }
+  await build({ stdin, bundle: true, minify: true, platform: 'node', outfile: join(directory, 'copy.cjs') })
+  const program = `import assert from 'node:assert'
+    import * as sdk from 'millrace-client'
+    import copy from './copy.cjs'
+    const names = Object.keys(sdk).filter((name) => name.endsWith('Error'))
+    const create = (Class) => new Class(Class === copy.SnoozeError || Class === sdk.SnoozeError ? 1 : {})
+    for (const name of names)
+      for (const other of names)
+        assert.equal(create(copy[name]) instanceof sdk[other], sdk[other].prototype.isPrototypeOf(create(sdk[name])))
+    class CardStolen extends copy.NonRetryableError {}
+    for (const value of [new copy.NonRetryableError(), null, 'text']) assert(!(value instanceof CardStolen))
+
+    const { queues, jobs } = new sdk.Millrace()
+    await queues.set('copies', { retry: { delayMs: 0 } })
+    const errors = [new copy.SnoozeError(0), new copy.NonRetryableError(), new CardStolen()]
+    const worker = jobs.worker('copies', () => Promise.reject(errors.shift()), { onOutcome() {} })
+    for (const payload of [1, 2]) {
+      const { attempt, errorType } = await jobs.waitFor('copies', (await jobs.enqueue('copies', payload)).id)
+      console.log(attempt, errorType)
+    }
+    await worker.stop()
+    const ownerIn = ({ Millrace }, { locks } = new Millrace()) => locks.withLock('copies', () => locks.get('copies'))
+    console.log((await ownerIn(sdk)).holders[0].owner === (await ownerIn(copy)).holders[0].owner)`
+  expect(await outputOf(program)).toBe('1 NonRetryableError\n1 CardStolen\ntrue\n')
+})
+
+it.each([
+  [['browser'], 'node-client.js'],
+  [['browser', 'module'], 'client.js'],
+  [['browser', 'worker'], 'client.js'],
+  [['browser', 'edge-light'], 'client.js'],
+])('resolves the conditions %j to %s', async (conditions, file) => {
+  const args = [...conditions.flatMap((name) => ['-C', name]), '--input-type=module', '-e']
+  const { stdout } = await run(
+    process.execPath,
+    [...args, "console.log(import.meta.resolve('millrace-client'))"],
+    { directory },
+  )
+  expect(stdout).toContain(`/dist/${file}`)
+})
+
+it('runs with the globals that jsdom removes or replaces', async () => {
+  const program = `const { setTimeout: start } = globalThis
+    for (const name of ['setImmediate', 'clearImmediate', 'TextDecoder', 'TextEncoder']) delete globalThis[name]
+    globalThis.setTimeout = (...args) => Number(start(...args))
+    const { Millrace } = await import('millrace-client')
+    const { queues, jobs } = new Millrace()
+    await queues.set('jsdom')
+    console.log((await jobs.enqueue('jsdom', 1)).duplicate)`
+  expect(await outputOf(program)).toBe('false\n')
+})
+
 it.each([
   ['millrace-client', 'cjs', 'all.cjs'],
   ['millrace-client', 'esm', 'all.mjs'],
@@ -101,6 +156,8 @@ it.each([
   ['dependsOn', 'job-flow-control', '25\n'],
   ['welcome', 'job-workers', 'Hello, Ann\n'],
   ['debounce', 'job-flow-control', 'second\n'],
+  ['deleteMany', 'job-monitoring', '1\n'],
+  ['invoices', 'migrate-from-bullmq', 'sent invoice 17\n'],
 ])('runs the example with %s in docs/guides/%s.md', async (text, guide, output) => {
   expect(await outputOf(guideCode('js', text, guide))).toBe(output)
 })
@@ -118,7 +175,8 @@ it.each(['publint --strict', 'attw --no-definitely-typed'])('passes %s', async (
 
 it('has complete types for ES modules and CommonJS', async () => {
   const program = `${guideCode('ts', 'new Millrace<')}
-    import { createClient, expressRateLimit, FakeMillrace, type Http, type Job } from 'millrace-client'
+    import { createClient, expressRateLimit, FakeMillrace, type Http, type Job, type JobHook, type RunningJob } from 'millrace-client'
+    import { MillraceModule } from 'millrace-client/nestjs'
     new FakeMillrace<Queues>() satisfies typeof millrace
     millrace.jobs.get('mail', '1').then((job: Job) => job.enqueuedAt satisfies Http.Job['enqueued_at'])
     // @ts-expect-error: the payload has the wrong type
@@ -134,6 +192,23 @@ it('has complete types for ES modules and CommonJS', async () => {
     new Millrace().jobs.worker<string>('any', ({ payload }) => payload.length)
     millrace.jobs.worker('mail', () => 'id', { onOutcome: ({ payload }) => payload.to satisfies string })
     new Millrace().jobs.enqueue('any', 1)
+    type Json = string | null | Json[] | { [name: string]: Json }
+    interface Order { at: Date; lines: { at?: Date }[]; span: [Date, 1]; tags: Set<string>; json: Json; total(): number }
+    const shop = new Millrace<{ orders: { payload: Order; result: Date } }>()
+    const logJob: JobHook = (_, run) => run()
+    shop.jobs.worker('orders', ({ payload }) => {
+      payload satisfies { at: string; lines: { at?: string }[]; span: [string, 1]; json: Json }
+      // @ts-expect-error: JSON has no methods
+      payload.total()
+      // @ts-expect-error: a Set becomes an empty object
+      payload.tags.size
+      return new Date()
+    }, { around: logJob, onOutcome: ({ payload }) => payload.at satisfies string })
+    shop.jobs.waitFor('orders', '1').then(({ payload, result }) => [payload.at, result] satisfies (string | null)[])
+    // @ts-expect-error: a Date becomes a string
+    new Millrace().jobs.worker('any', (job: RunningJob<Order>) => job.payload.at.getTime())
+    shop.jobs.deleteMany('orders', { state: 'failed', until: new Date() })
+    MillraceModule.forRoot({ queues: { orders: { retentionJobs: 0 } } })
     new Millrace().limits.check('login').then(({ allowed }) => allowed satisfies boolean)
     // @ts-expect-error: name is required
     createClient().GET('/v1/limits/{name}')`

@@ -1,5 +1,5 @@
 import type { Problem } from './generated/paths.ts'
-import { nameError } from './shared-state.ts'
+import { nameError } from './package-copies.ts'
 
 interface MillraceErrorOptions {
   readonly problem?: Partial<Problem> | undefined

@@ -1,5 +1,5 @@
 import type { Problem } from './generated/paths.ts'
-import { nameError } from './shared-state.ts'
+import { nameError } from './package-copies.ts'
 
 /** Thrown for any response that is not 2xx. Carries the RFC 9457 problem details. */
 export class HttpProblemError extends Error {

@@ -20,6 +20,7 @@ import { advanceUntilSettled, nextTurn, until } from '../../../test/support/runt
 import { COST_MAX, KEY_LENGTH_MAX } from './middleware/request-limiter.ts'
 import {
   HungHandlerError,
+  InvalidRequestError,
   type JobHandler,
   LockLostError,
   Millrace,
@@ -284,6 +285,37 @@ describe('jobs', () => {
       await expect(jobs[method](name, undefined as never)).rejects.toThrow('must be a string')
   })
 
+  it.each([
+    undefined,
+    null,
+    ['id'],
+    { name: undefined },
+    { state: 'failed', until: undefined },
+    { until: new Date(Number.NaN) },
+  ])('deletes no job if the filter is %o', async (filter) => {
+    const { queues, jobs } = connect()
+    const { name } = await queues.set(uniqueName('kept'))
+    await jobs.enqueue(name, 1)
+    await expect(jobs.deleteMany(name, filter as never)).rejects.toThrow(InvalidRequestError)
+    expect(await jobs.deleteMany(name, { dryRun: true })).toEqual({ changed: 1, skipped: 0 })
+  })
+
+  it('accepts computed durations', async () => {
+    const { queues, jobs, locks } = connect()
+    const { name, retry } = await queues.set(uniqueName('computed'), { retry: { delayMs: 0.5 } })
+    const { id } = await jobs.enqueue(name, 1, { delayMs: -0.5, timeoutMs: 1e4 / 3, retry: { delayMs: -1 } })
+    expect(retry).toEqual({ delayMs: 1 })
+    expect(await jobs.get(name, id)).toMatchObject({
+      state: 'waiting',
+      timeoutMs: 3_334,
+      retry: { delayMs: 0 },
+    })
+    await locks.withLock(name, () => {}, { ttlMs: 1e5 / 3 })
+    await expect(jobs.enqueue(name, 1, { delayMs: Number.NaN })).rejects.toThrow(
+      'delayMs must be a finite number',
+    )
+  })
+
   it('runs a hook around each handler, and lets no callback change the outcome afterwards', async () => {
     const log = vi.spyOn(console, 'error').mockImplementation(() => {})
     onTestFinished(() => log.mockRestore())
@@ -483,6 +515,25 @@ it('shows the tested example in its quick start', () => {
 })
 
 describe('mistakes in the application', () => {
+  it.each<[string, (client: ReturnType<typeof connect>) => Promise<unknown>]>([
+    ['delayMs must be <=', ({ jobs }) => jobs.enqueue('run_at', 1, { delayMs: 1e12 })],
+    ['has both runAt and delayMs', ({ jobs }) => jobs.enqueue('a', 1, { runAt: new Date(), delayMs: 1 })],
+    [
+      'jobs[0].retry.delayMaxMs must',
+      ({ jobs }) => jobs.enqueueMany('a', [{ payload: 1, retry: { delayMaxMs: -1 } }]),
+    ],
+    ['deduplicationId must', ({ jobs }) => jobs.list('a', { deduplicationId: '' }).next()],
+    [
+      'in groupRateLimit, window',
+      ({ queues }) => queues.set('a', { groupRateLimit: { limit: 1, window: '' } }),
+    ],
+    ['fixed_window also accepts', ({ queues }) => queues.set('a', { rateLimit: { limit: 1, window: '' } })],
+    ['deadLetter of queue rate_limit', ({ queues }) => queues.set('rate_limit', { deadLetter: 'missing' })],
+    ['ttlMs must', ({ locks }) => locks.acquire('a', { ttlMs: 1 })],
+  ])("names the caller's option in the error '%s'", async (text, call) => {
+    await expect(call(connect())).rejects.toThrow(text)
+  })
+
   it('logs the error that a job handler throws, as an error only if it is final', async () => {
     const log = vi.spyOn(console, 'error').mockImplementation(() => {})
     const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})

@@ -1,5 +1,6 @@
 /** The entry point `millrace-client/nestjs`. See docs/guides/nestjs.md. */
 import type { DynamicModule, FactoryProvider } from '@nestjs/common'
+// tidy: allow package: an optional peer dependency of the SDK's package, for this entry point only
 import { ContextIdFactory, ModuleRef, ModulesContainer } from '@nestjs/core'
 import {
   type JobHandler,
@@ -24,7 +25,7 @@ export interface MillraceModuleFactory {
   useFactory(...injected: never[]): MillraceModuleOptions | Promise<MillraceModuleOptions>
 }
 
-/** What `@Processor` and `@Process` store in a class. Subclasses inherit it. */
+/** The metadata of `@Processor` and `@Process` in a prototype. Subclasses inherit it. */
 interface Decorated {
   [WORKER]?: { readonly queue: string; readonly options: WorkerOptions<never> }
   /** The name of the method for each job name. */
@@ -59,8 +60,8 @@ export function Process(name: string) {
   }
 }
 
-/** A global NestJS module that provides a `Millrace` client, and runs a worker for each `@Processor`. */
 // biome-ignore lint/complexity/noStaticOnlyClass: NestJS identifies a module by its class
+/** A global NestJS module that provides a `Millrace` client, and runs a worker for each `@Processor`. */
 export class MillraceModule {
   /** Import the result once, in your root module. */
   static forRoot(options: MillraceModuleOptions = {}): { module: typeof MillraceModule } {

@@ -17,6 +17,19 @@ it.each(['direct', 'outbox'])('records %s calls', async (kind) => {
   })
 })
 
+it('frees a deduplication ID with its job, and gives a handler what a broker does', async () => {
+  const fake = new FakeMillrace()
+  const worker = fake.jobs.worker('a', ({ maxAttempts, enqueuedAt }) => [
+    maxAttempts,
+    Date.parse(enqueuedAt) > 0,
+  ])
+  for (const attempts of [2, 5]) {
+    await fake.jobs.enqueue('a', 1, { deduplicationId: 'id', retry: { attempts } })
+    expect(await fake.runJobs()).toMatchObject([{ result: [attempts, true] }])
+  }
+  await worker.stop()
+})
+
 it('runs jobs by name with their dependencies, and leaves new delayed jobs for the next run', async () => {
   const fake = new FakeMillrace()
   const around = vi.fn((_, run) => run())

@@ -253,8 +253,8 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
   }
 
   /**
-   * Deletes a job. The unfinished jobs that depend on it fail.
-   * @throws ConflictError if the job is running
+   * Deletes a job, even a running one. The unfinished jobs that depend on it fail.
+   * @throws ConflictError if an unfinished job needs its result
    */
   async delete(queue: keyof Types & string, id: string, ...extra: []): Promise<void> {
     await this.#transport.request(

@@ -1,5 +1,5 @@
 import { InvalidRequestError } from '../errors.ts'
-import { shared } from '../shared-state.ts'
+import { shared } from '../package-copies.ts'
 
 type Values = (string | null)[]
 type Query = (text: string, values: Values) => PromiseLike<unknown>

@@ -2,7 +2,7 @@ import { createHash, randomUUID } from 'node:crypto'
 import { setMaxListeners } from 'node:events'
 import { hostname } from 'node:os'
 import { setImmediate } from 'node:timers'
-import { shared } from '../shared-state.ts'
+import { shared } from '../package-copies.ts'
 import { type ClientTime, SYSTEM_TIME } from '../time.ts'
 
 /** The clock, timers and event loop of a `Millrace` client. Replace them in tests. */

@@ -42,7 +42,6 @@ function validateJob(
   if (/\p{Surrogate}/u.test(`${id} ${group}`)) reject('deduplicationId and group must be valid Unicode')
   if (timing.run_at === undefined) return
   if (timing.delay_ms) reject('a job cannot have both runAt and delayMs')
-  // tidy: allow clock: the limit is relative to the wall clock, which ClientTime lacks
   if (!(Date.parse(timing.run_at) <= Date.now() + DELAY_MS_MAX))
     reject(`runAt must be a valid time, at most 366 days from now; got ${timing.run_at}`)
 }
