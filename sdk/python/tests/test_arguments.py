@@ -27,7 +27,7 @@ def test_explains_an_argument_of_the_wrong_type(call: Callable[[Any], object], m
     [
         lambda client: client.jobs.enqueue("a", 1, retry={"typo": 1}),
         lambda client: client.jobs.list("a", typo=1),
-        lambda client: client.jobs.change_all("a", "delete", typo=1),
+        lambda client: client.jobs.delete_many("a", typo=1),
         lambda client: client.task(retry={"typo": 1}),
         lambda client: client.limits.set("a", typo=1),
         lambda client: client.queues.set("a", retry={"typo": 1}),

@@ -1,11 +1,12 @@
 import asyncio
 from collections.abc import Iterator
+from datetime import datetime, timezone
 from unittest.mock import Mock
 
 import pytest
 
 from millrace import AsyncMillrace, LeasedJob, Millrace, SnoozeError, current_job
-from millrace.testing import FakeBroker, RecordedEvent, RecordedRecord
+from millrace.testing import FakeBroker, FakeJob, RecordedEvent, RecordedRecord
 
 
 @pytest.fixture
@@ -55,6 +56,31 @@ def test_each_task_has_its_own_deduplication_ids(fake: FakeBroker) -> None:
     found = client.jobs.find("default", 17, name="ship")
     assert found is not None
     assert found.id == ship
+
+
+def test_a_deduplication_id_is_free_when_its_job_has_finished(fake: FakeBroker) -> None:
+    def is_duplicate(_: object = None) -> bool:
+        return Millrace().jobs.enqueue("mail", 1, deduplication_id=17).duplicate
+
+    assert [is_duplicate(), is_duplicate()] == [False, True]
+    fake.run_jobs("mail", is_duplicate)
+    assert [fake.jobs[0].result, is_duplicate()] == [True, False]
+
+
+def test_a_handler_sees_the_attempt_limit_and_the_enqueue_time(fake: FakeBroker) -> None:
+    start, handler = datetime.now(timezone.utc), Mock(return_value=None)
+    Millrace().jobs.enqueue("mail", 1, retry={"attempts": 7})
+    fake.run_jobs("mail", handler)
+    for job in (handler.call_args.args[0], FakeJob(max_attempts=7)):
+        assert job.max_attempts == 7
+        assert start <= job.enqueued_at <= datetime.now(timezone.utc)
+    jobs = [FakeJob(), FakeJob(attempt=3), FakeJob(last_attempt=True), FakeJob(attempt=2, max_attempts=2)]
+    assert [(job.max_attempts, job.last_attempt) for job in jobs] == [
+        (3, False),
+        (4, False),
+        (1, True),
+        (2, True),
+    ]
 
 
 def test_at_most_once_overrides_the_attempts_and_stalls(fake: FakeBroker) -> None:

@@ -28,7 +28,7 @@ ARGUMENTS: list[tuple[str, str, list[object], list[object]]] = [
     ("jobs.enqueue", "queue", [], ["", "a b", 1]),
     ("jobs.enqueue", "payload", [None], [object(), "x" * 262_143]),
     ("jobs.enqueue", "priority", [9], [10, -1, 1.5, "1", True]),
-    ("jobs.enqueue", "delay", [YEAR, -1, PAST], [YEAR + 1, PAST.replace(tzinfo=None), "5s"]),
+    ("jobs.enqueue", "delay", [YEAR, -1, -0.5, 0.0001, PAST], [YEAR + 1, PAST.replace(tzinfo=None), "5s"]),
     (
         "jobs.enqueue",
         "run_at",
@@ -40,7 +40,12 @@ ARGUMENTS: list[tuple[str, str, list[object], list[object]]] = [
     ("jobs.enqueue", "group", [0, UUID(int=1), "😀" * 200], ["", 1.5, True, "a" * 201, "\ud800"]),
     ("jobs.enqueue", "deduplication_id", [0], ["", []]),
     ("jobs.enqueue", "idempotency_key", [0, "é\n" * 300], ["", 1.5]),
-    ("jobs.enqueue", "retry", [{"attempts": 100, "jitter": 1}], [3, {"attempts": 0}, {"jitter": 2}]),
+    (
+        "jobs.enqueue",
+        "retry",
+        [{"attempts": 100, "jitter": 1}, {"delay_ms": -1, "delay_max_ms": 1000.5}],
+        [3, {"attempts": 0}, {"jitter": 2}],
+    ),
     ("jobs.enqueue", "depends_on", [[]], ["1", [1], ["#0"], ["unknown"]]),
     ("jobs.enqueue", "debounce", [], [True]),
     ("jobs.enqueue_many", "jobs", [[NewJob(1), NewJob(2, depends_on=["#0"])]], [[1], [NewJob(1)] * 1001]),

@@ -143,7 +143,6 @@ async def test_call_matches_its_operation(
         Literal["domain", "key"]: "key",
         int: 1,
         int | None: 1,
-        Literal["retry", "cancel", "promote", "delete"]: "retry",
         settings.Key: 17,
         settings.Key | None: 17,
         Mapping[str, settings.Key]: {"a": 17},
@@ -161,6 +160,8 @@ async def test_call_matches_its_operation(
         if parameter.kind is not parameter.VAR_KEYWORD:
             text = "10m" if parameter.name in ("duration", "expires_in") else "failed"
             arguments[parameter.name] = samples.get(parameter.annotation, text)
+    if "all" in arguments:
+        arguments["all"] = True
     if "run_at" in arguments:  # It needs a time zone, and excludes a delay.
         arguments |= {"run_at": datetime(2026, 1, 1).astimezone(), "delay": 0}
 

@@ -78,7 +78,10 @@ async def test_increments_with_keys_share_no_request_and_keep_their_fence(
 
 
 async def test_a_bulk_action_follows_its_cursor(client: AsyncMillrace, broker: FakeBroker) -> None:
-    broker.once["changeJobs"] = [{"changed": 500, "next": "1-2"}, {"changed": 3, "next": None}]
-    assert await client.jobs.change_all("mail", "retry", name="a") == 503
+    broker.once["changeJobs"] = [
+        {"changed": 500, "skipped": 1, "next": "1-2"},
+        {"changed": 3, "skipped": 2, "next": None},
+    ]
+    assert vars(await client.jobs.retry_many("mail", name="a")) == {"changed": 503, "skipped": 3}
     first, second = broker.received["changeJobs"]
     assert second.body == first.body | {"cursor": "1-2", "name": "a"}

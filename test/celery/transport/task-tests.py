@@ -98,7 +98,8 @@ def test_retries_with_the_same_task_id_never_replace_each_other(shop):
     def publish(number):
         shop.send("echo", number, countdown=DAY, task_id=f"twin {number // 8}", retries=1)
 
-    # A cancelled job frees its deduplication ID, but a completed one keeps it for a while.
+    # With a window, a completed job keeps its deduplication ID.
+    shop.client.queues.set(shop.prefix + "celery", deduplication_window_ms=DAY * 1000)
     for twin in range(20):
         shop.send("echo", countdown=0.001, task_id=f"twin {twin}")
     shop.worker()

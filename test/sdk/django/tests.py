@@ -20,7 +20,7 @@ from millrace.testing import FakeBroker
 django.setup()
 call_command("migrate", verbosity=0)
 
-from checks.tasks import client, django_queries, flaky, repeat, sdk_queries, succeed_later
+from checks.tasks import client, describe, django_queries, flaky, repeat, sdk_queries, succeed_later
 from django_tasks.exceptions import TaskResultDoesNotExist
 from search.tasks import on_profile_saved
 from shop.accounts import sign_up
@@ -76,6 +76,11 @@ def test_a_result_has_the_errors_of_its_attempts():
     assert result.return_value == result.id
     assert [error.exception_class for error in result.errors] == [KeyError, JSONDecodeError]
     assert "in flaky" in result.errors[0].traceback
+
+
+def test_a_task_sees_its_enqueue_time_and_attempt_limit():
+    job = finish(result := describe.enqueue())
+    assert result.return_value == [job.enqueued_at.timestamp(), 3]
 
 
 def test_a_dropped_result_differs_from_none():

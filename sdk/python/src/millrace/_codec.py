@@ -131,24 +131,35 @@ def seconds(duration: Duration | None) -> float:
     return duration.total_seconds() if isinstance(duration, timedelta) else duration
 
 
+class FromSeconds(int):
+    """The milliseconds of an option that the caller gave in seconds. An error must use that name and unit."""
+
+
 def milliseconds(duration: Duration) -> int:
+    """Rounds up, as all SDKs do. Less than a microsecond counts as a floating-point error."""
     try:
-        return round(seconds(duration) * 1000)
+        return FromSeconds(math.ceil(round(seconds(duration) * 1000, 3)))
     except (TypeError, ValueError, OverflowError):
         detail = f"a duration must be a timedelta or a finite number of seconds; got {duration!r}"
         raise InvalidRequestError(detail) from None
 
 
 def settings_body(value: object, name: str = "") -> Any:
-    """Converts each `timedelta` in settings to the unit of its field, and keys and times to text."""
+    """Converts each `timedelta` in settings to the unit of its field, and keys and times to text.
+
+    Rounds milliseconds up, and a negative delay to 0, because applications compute both.
+    """
     if name == "payload":
         return value
     if isinstance(value, Mapping):
-        return {key: settings_body(item, key) for key, item in value.items()}
+        return {key: settings_body(item, "" if name == "shares" else key) for key, item in value.items()}
     if isinstance(value, list | tuple):
         return [settings_body(item, name) for item in value]
+    if isinstance(value, int | float | timedelta) and type(value) is not bool and str(name).endswith("_ms"):
+        whole = int(milliseconds(value if isinstance(value, timedelta) else value / 1000))
+        return max(whole, 0) if name == "delay_ms" else whole
     if isinstance(value, timedelta):
-        return milliseconds(value) if name.endswith("_ms") else f"{milliseconds(value)}ms"
+        return f"{milliseconds(value)}ms"
     if isinstance(value, datetime):
         return value.astimezone(timezone.utc).isoformat(timespec="milliseconds")
     return as_text(value) if name in ("key", "group", "tenant") else value

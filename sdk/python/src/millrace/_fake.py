@@ -5,6 +5,7 @@ import threading
 import time
 from collections import defaultdict
 from dataclasses import dataclass, field
+from datetime import datetime, timezone
 from typing import Any
 from urllib.parse import parse_qsl, unquote
 
@@ -35,6 +36,7 @@ class RecordedJob(GuardedResult):
     depends_on: list[str] = field(default_factory=list)
     state: JobState = "waiting"
     attempt: int = 0
+    enqueued_at: datetime = field(default_factory=lambda: datetime.now(timezone.utc), compare=False)
     result: Any = field(default=None, repr=False, compare=False)
     error: str | None = None
     error_type: str | None = None
@@ -174,7 +176,8 @@ class FakeState:
             job = RecordedJob(f"job-{len(self._jobs) + 1}", queue, **body)
             job.depends_on = [results[int(id[1:])]["id"] if id[0] == "#" else id for id in job.depends_on]
             known = self._find(queue, job.deduplication_id, job.name or "")
-            if known is None or (job.debounce and known.state != "waiting"):
+            holding_states = ["waiting"] if job.debounce else ["waiting", "running"]
+            if known is None or known.state not in holding_states:
                 known = self._jobs[queue, job.id] = job
                 self.jobs.append(job)
             elif job.debounce:

@@ -34,10 +34,13 @@ class LeasedJob:
     """The enqueued JSON value, or the `payload` of the schedule's target."""
     attempt: int
     """The number of this attempt, starting at 1."""
+    max_attempts: int
+    """The maximum number of attempts, by the job's own or its queue's retry policy."""
     last_attempt: bool
     """True if the job fails permanently when this attempt fails."""
     at_most_once: bool
     """True if the job fails instead of running again when its worker stops or dies."""
+    enqueued_at: datetime
     token: int
     """The fencing token, which is larger than that of every earlier attempt."""
     group: str | None

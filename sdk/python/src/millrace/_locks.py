@@ -77,7 +77,7 @@ class Acquisition:
             "data": data,
             "limit": limit,
             "ttl_ms": milliseconds(ttl),
-            "delay_ms": milliseconds(delay),
+            "delay_ms": max(milliseconds(delay), 0),
         }
         self._token: int | None = None
         self._request: asyncio.Task[None] | None = None

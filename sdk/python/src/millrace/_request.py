@@ -1,13 +1,14 @@
 """Descriptions of requests, and the decisions about failed ones. This module does no I/O."""
 
 import random
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Literal
 from urllib.parse import quote, urlencode
 
 from . import errors
-from ._codec import JsonObject, present
+from ._codec import FromSeconds, JsonObject, present
 
 _ERRORS_BY_STATUS = {
     401: errors.AuthenticationError,
@@ -78,6 +79,19 @@ def error_for(status: int, problem: JsonObject) -> errors.MillraceError:
         fallback = errors.InvalidRequestError if 400 <= status < 500 else errors.MillraceError
         error_class = _ERRORS_BY_STATUS.get(status, fallback)
     return error_class(detail, status, kind or None)
+
+
+def in_option_names(detail: str, body: object) -> str:
+    """Rewrites a broker's rejection of one field of a request with the name and unit of its option."""
+    if not (match := re.fullmatch(r"the request body at (\S+) (.*)", detail, re.DOTALL)):
+        return detail
+    field, rule = match.groups()
+    if isinstance(body, dict) and isinstance(body.get(field), FromSeconds):
+        field = field.removesuffix("_ms")
+        rule = re.sub(r"\d+$", lambda bound: f"{int(bound[0]) / 1000:.15g} seconds", rule)
+    # A path starts with an index if the client has combined several calls.
+    option = re.sub(r"/(\d+)\b", r"[\1]", re.sub(r"^\d+/", "", field)).replace("/", ".")
+    return f"{'duration' if option == 'for' else option} {rule}"
 
 
 def is_foreign(error: errors.MillraceError) -> bool:

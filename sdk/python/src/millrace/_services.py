@@ -46,6 +46,7 @@ from ._writes import (
 )
 from .errors import (
     ConflictError,
+    InvalidRequestError,
     MillraceError,
     NotFoundError,
     QueueNotFoundError,
@@ -53,6 +54,7 @@ from .errors import (
     UnavailableError,
 )
 from .models import (
+    BulkResult,
     Counter,
     EnqueuedJob,
     Job,
@@ -394,7 +396,7 @@ class AsyncJobs(FenceableService):
 
         `delay` can also be a `datetime`. A negative delay or a time in the past means now.
         A higher `priority` (0 to 9) runs first.
-        If an unfinished or recent job has the same `name` and `deduplication_id`, that job is returned.
+        If an unfinished job has the same `name` and `deduplication_id`, that job is returned.
         With `debounce`, the new job replaces that job if it waits, and runs after it if it is running.
         A worker selects its handler by `name`. The fields of `retry` replace those of the queue's policy.
         With `at_most_once`, the handler never starts twice: it sets 1 attempt and 0 stalls in `retry`.
@@ -487,27 +489,57 @@ class AsyncJobs(FenceableService):
         """Returns a queue's failed jobs, or those with one `name`, grouped by the class of their error."""
         return decode(JobErrors, await self._call("GET", path("/v1/queues/{}/job-errors", queue, name=name)))
 
-    async def change_all(
-        self,
-        queue: str,
-        action: Literal["retry", "cancel", "promote", "delete"],
-        *,
-        dry_run: bool = False,
-        **filters: Unpack[JobFilter],
-    ) -> int:
-        """Applies an action to all jobs that match the filters, in steps. Returns how many it changed.
+    async def retry_many(
+        self, queue: str, *, all: bool = False, dry_run: bool = False, **filters: Unpack[JobFilter]
+    ) -> BulkResult:
+        """Queues the selected failed jobs again. With `state="cancelled"`, it selects those instead.
 
-        For "retry", the default `state` is "failed". With `dry_run`, the jobs are only counted.
+        Pass filters of `list`, or `all=True`. With `dry_run`, the jobs are only counted.
         """
-        for name, value in filters.items():
-            require(value is not None, name, value, "a value, or omit the filter to select all jobs")
+        return await self._change_many("retry", queue, filters, all, dry_run)
+
+    async def cancel_many(
+        self, queue: str, *, all: bool = False, dry_run: bool = False, **filters: Unpack[JobFilter]
+    ) -> BulkResult:
+        """Cancels the selected unfinished jobs.
+
+        Pass filters of `list`, or `all=True`. With `dry_run`, the jobs are only counted.
+        """
+        return await self._change_many("cancel", queue, filters, all, dry_run)
+
+    async def promote_many(
+        self, queue: str, *, all: bool = False, dry_run: bool = False, **filters: Unpack[JobFilter]
+    ) -> BulkResult:
+        """Makes the selected delayed jobs available now.
+
+        Pass filters of `list`, or `all=True`. With `dry_run`, the jobs are only counted.
+        """
+        return await self._change_many("promote", queue, filters, all, dry_run)
+
+    async def delete_many(
+        self, queue: str, *, all: bool = False, dry_run: bool = False, **filters: Unpack[JobFilter]
+    ) -> BulkResult:
+        """Deletes the selected jobs. Without a `state`, that includes waiting and running jobs.
+
+        Pass filters of `list`, or `all=True`. With `dry_run`, the jobs are only counted.
+        """
+        return await self._change_many("delete", queue, filters, all, dry_run)
+
+    async def _change_many(
+        self, action: str, queue: str, filters: JobFilter, selects_all: bool, dry_run: bool
+    ) -> BulkResult:
+        """Runs the steps of a bulk action, each of which is atomic."""
         body = checked_body(filters, JobFilter) | {"action": action, "dry_run": dry_run}
-        changed = 0
+        if not filters and selects_all is not True:
+            raise InvalidRequestError(f'{action}_many needs a filter, such as name="mail", or all=True')
+        for name, value in filters.items():
+            require(value is not None, name, value, "a value, or omit it to select jobs with any value")
+        total = BulkResult(0, 0)
         while True:
             step = await self._call("POST", path("/v1/queues/{}/job-actions", queue), body)
-            changed += int(step["changed"])
+            total = BulkResult(total.changed + step["changed"], total.skipped + step["skipped"])
             if step["next"] is None:
-                return changed
+                return total
             body["cursor"] = step["next"]
 
     async def cancel(self, queue: str, id: str) -> JobSummary:
@@ -529,11 +561,12 @@ class AsyncJobs(FenceableService):
     async def wait_for(self, queue: str, id: str, *, timeout: Duration | None = None) -> Job:
         """Polls a job until its `state` is completed, failed or cancelled, and returns it.
 
+        For 10 s after the job's end, that works even if retention has removed it.
         Raises the built-in `TimeoutError` if it is unfinished after `timeout` seconds. Default: no limit.
         """
         deadline = time.monotonic() + seconds(timeout)
         delays = backoff()
-        target = path("/v1/queues/{}/jobs/{}", queue, id)
+        target = path("/v1/queues/{}/jobs/{}", queue, id, include_expired="true")
         while True:
             try:
                 job = decode(Job, await self._call("GET", target, None, Policy(required_field="state")))

@@ -17,7 +17,7 @@ from ._bridge import is_inline, process_key, sleep
 from ._codec import BODY_BYTES_MAX, JsonObject, decode, encode, parse, seconds
 from ._connection import Request, Response
 from ._options import ClientOptions, authorization_headers, broker_urls, check_names, tls_context
-from ._request import Policy, backoff, error_for, is_foreign, path
+from ._request import Policy, backoff, error_for, in_option_names, is_foreign, path
 from ._router import Leader, Route, Router, may_use, route_of
 from ._session import BlockingSession, Session
 from .errors import InvalidRequestError, MillraceError, UnavailableError
@@ -158,7 +158,11 @@ class Transport:
             with session.idempotency_key() as key:
                 if method != "GET" and policy.repeat == "with-key":
                     headers.setdefault("idempotency-key", key)
-                return await self._retry(Request(method, target, headers, content), policy, deadline, route)
+                request = Request(method, target, headers, content)
+                try:
+                    return await self._retry(request, policy, deadline, route)
+                except InvalidRequestError as error:
+                    raise type(error)(in_option_names(error.detail, body), error.status, error.type) from None
 
     async def _retry(
         self, request: Request, policy: Policy, deadline: float, route: Route | None

@@ -15,6 +15,7 @@ from typing import Any
 from ._codec import (
     BODY_BYTES_MAX,
     PAYLOAD_BYTES_MAX,
+    FromSeconds,
     JsonObject,
     as_text,
     encode,
@@ -117,13 +118,17 @@ def job_body(job: NewJob, index: int = 0) -> JsonObject:
     if job.at_most_once:
         retry = body["retry"] = retry | {"attempts": 1, "stalls": 0}
     for name, value in (*body.items(), *retry.items()):
-        if name in _RANGES:
+        if isinstance(value, FromSeconds):
+            low, high = (bound / 1000 for bound in _RANGES[name])
+            advice = f"{low:.15g} to {high:.15g} seconds"
+            require(low <= value / 1000 <= high, name.removesuffix("_ms"), value / 1000, advice)
+        elif name in _RANGES:
             integer(name, value, *_RANGES[name])
         elif name in ("name", "group", "deduplication_id"):
             text(name, value, _JOB_NAME if name == "name" else _SHORT)
         elif name == "jitter":
             require(type(value) in (int, float) and 0 <= value <= 1, name, value, "a number from 0 to 1")
-    if job.delay and job.run_at:
+    if job.run_at and (delay_ms or isinstance(job.delay, datetime)):
         raise InvalidRequestError("a job cannot have both run_at and delay")
     if job.debounce and (ids or job.deduplication_id is None):
         raise InvalidRequestError("a job with debounce needs a deduplication_id and cannot have depends_on")

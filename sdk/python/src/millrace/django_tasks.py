@@ -154,7 +154,9 @@ class MillraceBackend(_BaseBackend):  # type: ignore[misc]
         result = _result(task, key if _KEY.fullmatch(key) else job.id, "RUNNING", args, kwargs)
         # Django counts attempts by worker IDs, but a leased job does not name its earlier workers.
         worker_ids = [""] * (job.attempt - 1) + [default_owner()]
-        _update(result, started_at=now, last_attempted_at=now, worker_ids=worker_ids)
+        _update(
+            result, enqueued_at=job.enqueued_at, started_at=now, last_attempted_at=now, worker_ids=worker_ids
+        )
 
         def finish(status: str, **fields: object) -> None:
             _update(result, status=_base.TaskResultStatus(status), finished_at=timezone.now(), **fields)

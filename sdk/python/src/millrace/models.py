@@ -182,6 +182,14 @@ class EnqueuedJob:
 
 
 @dataclass(frozen=True)
+class BulkResult:
+    """The outcome of a bulk action. `skipped` counts the selected jobs whose state did not allow it."""
+
+    changed: int
+    skipped: int
+
+
+@dataclass(frozen=True)
 class JobSummary:
     """A job without its payload, result and error."""
 

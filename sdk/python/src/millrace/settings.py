@@ -73,7 +73,7 @@ class JobRateLimit(TypedDict, total=False):
 
 
 class QueueSettings(TypedDict, total=False):
-    """A job queue. Limits apply across all workers, retention to finished jobs. `dead_letter` is a topic."""
+    """A job queue. Limits apply across all workers. `dead_letter` is a topic."""
 
     retry: Retry
     timeout_ms: int | timedelta
@@ -83,8 +83,15 @@ class QueueSettings(TypedDict, total=False):
     group_rate_limit: JobRateLimit
     dead_letter: str
     retention_ms: int | timedelta
+    """How long to keep a completed or cancelled job. Default: 7 days."""
     retention_jobs: int
+    """The maximum number of completed jobs to keep, and of cancelled jobs. Default: 10,000."""
+    failed_retention_ms: int | timedelta
+    """How long to keep a failed job. Default: 7 days."""
+    failed_retention_jobs: int
+    """The maximum number of failed jobs to keep. Default: 10,000."""
     deduplication_window_ms: int | timedelta
+    """How long after enqueueing a deduplication ID stays in use, even if its job has finished. Default: 0."""
 
 
 class JobFilter(TypedDict, total=False):

@@ -6,7 +6,7 @@ import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from contextvars import Token
-from datetime import datetime
+from datetime import datetime, timezone
 from functools import partial
 from typing import Any
 from unittest.mock import patch
@@ -66,7 +66,9 @@ class FakeJob(LeasedJob):
         id: str = "test-job",
         name: str | None = None,
         attempt: int = 1,
+        max_attempts: int | None = None,
         last_attempt: bool = False,
+        enqueued_at: datetime | None = None,
         group: Key | None = None,
         timeout_ms: int | None = None,
         schedule_id: str | None = None,
@@ -74,14 +76,17 @@ class FakeJob(LeasedJob):
         dependency_results: Sequence[object] = (),
     ) -> None:
         recorder = _Recorder([json_copy(result, "result") for result in dependency_results].copy)
+        max_attempts = max_attempts or (attempt if last_attempt else max(3, attempt + 1))
         super().__init__(
             id=id,
             name=name,
             deduplication_id=None,
             payload=json_copy(payload, "payload"),
             attempt=attempt,
-            last_attempt=last_attempt,
+            max_attempts=max_attempts,
+            last_attempt=last_attempt or attempt >= max_attempts,
             at_most_once=False,
+            enqueued_at=enqueued_at or datetime.now(timezone.utc),
             token=attempt,
             group=as_text(group),
             depends_on=[f"dependency-{index}" for index in range(len(dependency_results))],
@@ -125,10 +130,12 @@ class _Run:
         job.state, job.attempt = "running", job.attempt + 1
         self.job, self.work = job, work
         retry = job.retry or {}
-        is_last = job.attempt >= retry.get("attempts", 3)
+        max_attempts = retry.get("attempts", 3)
+        is_last = job.attempt >= max_attempts
         fields = {
             "payload": json_copy(job.payload, "payload"),
             "token": job.attempt,
+            "max_attempts": max_attempts,
             "last_attempt": is_last,
             "at_most_once": is_last and retry.get("stalls") == 0,
         }

@@ -36,6 +36,11 @@ def flaky(context):
     return context.task_result.id
 
 
+@task(takes_context=True)
+def describe(context):
+    return [context.task_result.enqueued_at.timestamp(), current_job().max_attempts]
+
+
 @task
 def repeat(value, count):
     return value * count
