@@ -40,7 +40,10 @@ public abstract class Fields<T> {
 
   static Object toApiValue(Object value) {
     if (value instanceof Duration duration) {
-      return Deadline.min(duration, Deadline.FOREVER).toMillis();
+      // Rounds up, as all SDKs do.
+      return Deadline.min(duration, Deadline.FOREVER)
+          .plusNanos(duration.isNegative() ? 0 : 999_999)
+          .toMillis();
     }
     if (value instanceof Enum<?> constant) {
       return constant.name().toLowerCase(Locale.ROOT);
@@ -51,7 +54,9 @@ public abstract class Fields<T> {
   static Map<String, Object> copyWith(Map<?, ?> original, String field, Object value) {
     Map<String, Object> copy = new LinkedHashMap<>();
     original.forEach((name, existing) -> copy.put(name.toString(), existing));
-    copy.put(field, toApiValue(value));
+    boolean isPast =
+        field.equals("delay_ms") && value instanceof Duration delay && delay.isNegative();
+    copy.put(field, toApiValue(isPast ? Duration.ZERO : value));
     return copy;
   }
 }

@@ -3,7 +3,10 @@ package io.millrace;
 import java.time.Instant;
 import java.util.Map;
 
-/** The conditions that a listed job must all meet. Immutable: each setter returns a copy. */
+/**
+ * The conditions that select the jobs of a list or a bulk action, all of which must hold. A list
+ * ignores a null condition, and a bulk action rejects it. Immutable: each setter returns a copy.
+ */
 public final class JobFilter extends Fields<JobFilter> {
   private JobFilter(Map<String, Object> values) {
     super(values, JobFilter::new);
@@ -56,5 +59,10 @@ public final class JobFilter extends Fields<JobFilter> {
   /** Selects jobs that were enqueued before this time. */
   public JobFilter until(Instant time) {
     return with("until", time);
+  }
+
+  /** Makes a bulk action only count its jobs. */
+  public JobFilter dryRun() {
+    return with("dry_run", true);
   }
 }

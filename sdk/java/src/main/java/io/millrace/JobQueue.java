@@ -17,6 +17,8 @@ public record JobQueue(
     String deadLetter,
     @JsonProperty("retention_ms") Duration retention,
     Long retentionJobs,
+    @JsonProperty("failed_retention_ms") Duration failedRetention,
+    Long failedRetentionJobs,
     @JsonProperty("deduplication_window_ms") Duration deduplicationWindow) {
   /** The number of jobs in each state. Finished jobs count while they are retained. */
   public record Counts(

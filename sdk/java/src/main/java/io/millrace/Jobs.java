@@ -20,7 +20,7 @@ public final class Jobs {
 
   private record Batch(List<EnqueuedJob> jobs) {}
 
-  private record BulkResult(long changed) {}
+  private record BulkStep(long changed, long skipped, String next) {}
 
   private final Transport transport;
   private final HeldLock fence;
@@ -108,7 +108,8 @@ public final class Jobs {
   /** Returns the jobs of a queue that match a filter, newest first. */
   public Stream<ListedJob> list(String queue, JobFilter filter) {
     Call call = call("GET", "/v1/queues/%s/jobs", queue);
-    filter.values.forEach(call::query);
+    filter.values.forEach(
+        (field, value) -> call.query(field, field.equals("dry_run") ? null : value));
     return call.list("jobs", ListedJob.class);
   }
 
@@ -137,9 +138,7 @@ public final class Jobs {
 
   /** Cancels only the jobs with this name, which is empty for no name. */
   public boolean cancelByDeduplicationId(String queue, Object deduplicationId, String name) {
-    var body = lookup(deduplicationId, name).with("action", "cancel").values;
-    Call call = call("POST", "/v1/queues/%s/job-actions", queue).body(body);
-    return call.read(BulkResult.class).changed() > 0;
+    return cancelMany(queue, lookup(deduplicationId, name)).changed() > 0;
   }
 
   /**
@@ -175,7 +174,33 @@ public final class Jobs {
   }
 
   /**
-   * Polls a job until it has completed, failed or been cancelled, and returns it.
+   * Returns the failed jobs that match a filter to their queue. With the state {@code CANCELLED},
+   * it selects those instead.
+   */
+  public BulkResult retryMany(String queue, JobFilter filter) {
+    return changeMany("retry", queue, filter);
+  }
+
+  /** Cancels the unfinished jobs that match a filter. */
+  public BulkResult cancelMany(String queue, JobFilter filter) {
+    return changeMany("cancel", queue, filter);
+  }
+
+  /** Makes the delayed jobs that match a filter available to workers now. */
+  public BulkResult promoteMany(String queue, JobFilter filter) {
+    return changeMany("promote", queue, filter);
+  }
+
+  /**
+   * Deletes the jobs that match a filter. Without a state, that includes waiting and running jobs.
+   */
+  public BulkResult deleteMany(String queue, JobFilter filter) {
+    return changeMany("delete", queue, filter);
+  }
+
+  /**
+   * Polls a job until it has completed, failed or been cancelled, and returns it. For 10 s after
+   * the job's end, that works even if retention has removed it.
    *
    * @throws WaitTimeoutException if the job is unfinished after the timeout
    */
@@ -185,7 +210,10 @@ public final class Jobs {
     while (true) {
       try {
         Job job =
-            call("GET", "/v1/queues/%s/jobs/%s", queue, id).requiring("state").read(Job.class);
+            call("GET", "/v1/queues/%s/jobs/%s", queue, id)
+                .query("include_expired", true)
+                .requiring("state")
+                .read(Job.class);
         if (job.state() != null && job.state().isFinished()) {
           return job;
         }
@@ -233,6 +261,27 @@ public final class Jobs {
           List<String> ids = Objects.requireNonNullElse(attempt.job.dependsOn(), List.of());
           return handlerOf.apply(name).handle(attempt, hook, () -> resultsOf(queue, ids));
         });
+  }
+
+  /** Runs the steps of a bulk action, each of which is atomic. */
+  private BulkResult changeMany(String action, String queue, JobFilter filter) {
+    Arguments.require(
+        filter != null, "a bulk action needs a filter: use JobFilter.all() for all jobs");
+    filter.values.forEach(
+        (field, value) ->
+            Arguments.require(
+                value != null,
+                "the filter's "
+                    + Problem.optionAt(field)
+                    + " is null: omit it to select jobs with any value"));
+    var total = new BulkResult(0, 0);
+    for (String cursor = ""; cursor != null; ) {
+      var body = filter.with("action", action).with("cursor", cursor).values;
+      var step = call("POST", "/v1/queues/%s/job-actions", queue).body(body).read(BulkStep.class);
+      total = new BulkResult(total.changed() + step.changed(), total.skipped() + step.skipped());
+      cursor = step.next();
+    }
+    return total;
   }
 
   private static JobFilter lookup(Object deduplicationId, String name) {

@@ -24,7 +24,7 @@ public final class NewJob extends Fields<NewJob> {
 
   /** Sets how long the job waits before a worker can take it. A negative delay counts as zero. */
   public NewJob delay(Duration delay) {
-    return with("delay_ms", delay != null && delay.isNegative() ? Duration.ZERO : delay);
+    return with("delay_ms", delay);
   }
 
   /** Sets when a worker can take the job, instead of a delay. A past time means now. */
@@ -38,8 +38,9 @@ public final class NewJob extends Fields<NewJob> {
   }
 
   /**
-   * Sets an ID that prevents duplicates. If a job with this ID and name is unfinished, or was
-   * enqueued within the queue's deduplication window, enqueueing returns that job.
+   * Sets an ID that prevents duplicates. If a job with this ID and name is unfinished, enqueueing
+   * returns that job. To repeat a call safely, pass an idempotency key to {@link Jobs#enqueue}
+   * instead.
    */
   public NewJob deduplicationId(Object id) {
     return with("deduplication_id", Arguments.key(id));

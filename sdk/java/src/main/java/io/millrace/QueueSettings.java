@@ -79,17 +79,30 @@ public final class QueueSettings extends Fields<QueueSettings> {
     return with("dead_letter", topic);
   }
 
-  /** Sets how long finished jobs and their results are kept. */
+  /** Sets how long completed and cancelled jobs are kept. Default: 7 days. */
   public QueueSettings retention(Duration duration) {
     return with("retention_ms", duration);
   }
 
-  /** Sets the maximum number of finished jobs that are kept. */
+  /** Sets the maximum number of completed jobs to keep, and of cancelled jobs. Default: 10,000. */
   public QueueSettings retentionJobs(int count) {
     return with("retention_jobs", count);
   }
 
-  /** Sets how long after enqueueing a deduplication ID stays in use. Default: 5 minutes. */
+  /** Sets how long failed jobs are kept. Default: 7 days. */
+  public QueueSettings failedRetention(Duration duration) {
+    return with("failed_retention_ms", duration);
+  }
+
+  /** Sets the maximum number of failed jobs to keep. Default: 10,000. */
+  public QueueSettings failedRetentionJobs(int count) {
+    return with("failed_retention_jobs", count);
+  }
+
+  /**
+   * Sets how long after enqueueing a deduplication ID stays in use, even if its job has finished.
+   * Default: zero.
+   */
   public QueueSettings deduplicationWindow(Duration window) {
     return with("deduplication_window_ms", window);
   }

@@ -46,6 +46,16 @@ public sealed class RunningJob<P> permits TestJob {
     return job.attempt();
   }
 
+  /** Returns the maximum number of attempts, by the job's own or its queue's retry policy. */
+  public int maxAttempts() {
+    return job.maxAttempts();
+  }
+
+  /** Returns when the job was enqueued. */
+  public Instant enqueuedAt() {
+    return job.enqueuedAt();
+  }
+
   /** Returns whether the job fails permanently if this attempt fails. */
   public boolean isLastAttempt() {
     return job.lastAttempt();

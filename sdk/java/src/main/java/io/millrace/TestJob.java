@@ -2,9 +2,12 @@ package io.millrace;
 
 import io.millrace.WorkerApi.LeasedJob;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.Arrays;
 import java.util.List;
+import java.util.Objects;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.function.Consumer;
 import java.util.stream.IntStream;
 
 /**
@@ -16,38 +19,59 @@ public final class TestJob<P> extends RunningJob<P> {
   private final List<Double> progressValues = new CopyOnWriteArrayList<>();
   private final List<String> logLines = new CopyOnWriteArrayList<>();
 
-  private TestJob(
-      String name, P payload, int attempt, boolean isLast, String group, List<Json> results) {
-    super(attemptOf(name, attempt, isLast, group, results.size()), payload, () -> results);
+  private final Consumer<Settings> changes;
+
+  private static final class Settings {
+    String name;
+    int attempt = 1;
+    Integer maxAttempts;
+    boolean isLast;
+    Instant enqueuedAt;
+    String group;
+    List<Json> results = List.of();
   }
 
-  /** Creates the first attempt at a job without a name, a group or dependencies. */
+  private TestJob(P payload, Consumer<Settings> changes, Settings settings) {
+    super(attemptOf(settings), payload, () -> settings.results);
+    this.changes = changes;
+  }
+
+  /** Creates the first of 3 attempts at a job without a name, a group or dependencies. */
   public static <P> TestJob<P> of(P payload) {
-    return new TestJob<>(null, payload, 1, false, null, List.of());
+    return new TestJob<>(payload, settings -> {}, new Settings()).withEnqueuedAt(Instant.now());
   }
 
   /** Returns a copy with a job name. */
   public TestJob<P> withName(String name) {
-    return new TestJob<>(
-        name, payload(), attempt(), isLastAttempt(), group().orElse(null), dependencyResults());
+    return with(settings -> settings.name = name);
   }
 
   /** Returns a copy with another attempt number. */
   public TestJob<P> withAttempt(int number) {
-    return new TestJob<>(
-        name(), payload(), number, isLastAttempt(), group().orElse(null), dependencyResults());
+    return with(settings -> settings.attempt = number);
+  }
+
+  /**
+   * Returns a copy with a maximum number of attempts. Default: 3, or one more than the attempt
+   * number.
+   */
+  public TestJob<P> withMaxAttempts(int count) {
+    return with(settings -> settings.maxAttempts = count);
   }
 
   /** Returns a copy that is the job's last attempt. */
   public TestJob<P> asLastAttempt() {
-    return new TestJob<>(
-        name(), payload(), attempt(), true, group().orElse(null), dependencyResults());
+    return with(settings -> settings.isLast = true);
+  }
+
+  /** Returns a copy that was enqueued at another time. */
+  public TestJob<P> withEnqueuedAt(Instant time) {
+    return with(settings -> settings.enqueuedAt = time);
   }
 
   /** Returns a copy that belongs to a group. */
   public TestJob<P> withGroup(Object group) {
-    return new TestJob<>(
-        name(), payload(), attempt(), isLastAttempt(), Arguments.key(group), dependencyResults());
+    return with(settings -> settings.group = Arguments.key(group));
   }
 
   /**
@@ -56,8 +80,7 @@ public final class TestJob<P> extends RunningJob<P> {
   public TestJob<P> withDependencyResults(Object... results) {
     List<Json> encoded =
         Arrays.stream(results).map(result -> Codec.DEFAULT.writeValue("result", result)).toList();
-    return new TestJob<>(
-        name(), payload(), attempt(), isLastAttempt(), group().orElse(null), encoded);
+    return with(settings -> settings.results = encoded);
   }
 
   @Override
@@ -80,19 +103,33 @@ public final class TestJob<P> extends RunningJob<P> {
     return List.copyOf(logLines);
   }
 
-  private static Attempt attemptOf(
-      String name, int number, boolean isLast, String group, int dependencyCount) {
-    var ids = IntStream.range(0, dependencyCount).mapToObj(index -> "dependency-" + index).toList();
+  private TestJob<P> with(Consumer<Settings> change) {
+    var settings = new Settings();
+    changes.andThen(change).accept(settings);
+    return new TestJob<>(payload(), changes.andThen(change), settings);
+  }
+
+  private static Attempt attemptOf(Settings settings) {
+    var ids =
+        IntStream.range(0, settings.results.size())
+            .mapToObj(index -> "dependency-" + index)
+            .toList();
+    int number = settings.attempt;
+    int maxAttempts =
+        Objects.requireNonNullElse(
+            settings.maxAttempts, settings.isLast ? number : Math.max(3, number + 1));
     return new Attempt(
         new LeasedJob(
             "test-job",
-            name,
+            settings.name,
             1,
             number,
-            isLast,
+            maxAttempts,
+            settings.isLast || number >= maxAttempts,
             false,
+            settings.enqueuedAt,
             null,
-            group,
+            settings.group,
             ids,
             null,
             null,

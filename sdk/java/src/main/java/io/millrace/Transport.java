@@ -178,7 +178,7 @@ final class Transport {
           mayBeStale = attempt == 0;
         }
         if (!problem.isRetriable()) {
-          throw problem.toException();
+          throw problem.inOptionNames(call).toException();
         }
         failures.put(url, problem);
         retryAt = Deadline.after(retryAfter(response.http().headers()));
@@ -232,7 +232,7 @@ final class Transport {
       if (problem.isRetriable() || problem.type() == null || status == 401 || status == 403) {
         return null;
       }
-      throw problem.toException();
+      throw problem.inOptionNames(call).toException();
     } catch (IOException failure) {
       return null;
     }

@@ -94,6 +94,8 @@ class OpenApiTest {
       assertEquals("1", String.valueOf(result));
     } else if (call.getName().equals("cancelByDeduplicationId")) {
       assertEquals(true, result);
+    } else if (result instanceof BulkResult) {
+      assertEquals(new BulkResult(1, 1), result);
     } else if (result instanceof Optional<?> found) {
       assertTrue(found.isPresent());
     } else if (result instanceof LimitResult) {
@@ -210,7 +212,8 @@ class OpenApiTest {
                 .search("a")
                 .errorType("a")
                 .since(Instant.EPOCH)
-                .until(Instant.EPOCH),
+                .until(Instant.EPOCH)
+                .dryRun(),
             WebhookEvent.of("a", "a", 1),
             Instant.EPOCH,
             ZoneId.of("UTC"));

@@ -9,8 +9,10 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.sun.net.httpserver.HttpExchange;
 import io.millrace.FakeBroker.Request;
+import java.net.http.HttpClient;
 import java.time.Duration;
 import java.util.List;
+import java.util.Map;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -45,6 +47,37 @@ class TransportTest {
       var failure = assertThrows(UnavailableException.class, () -> Threads.await(value));
       assertTrue(failure.detail().contains("timed out"), failure.detail());
     }
+  }
+
+  @Test
+  void namesSettersInErrorsButKeepsValues() {
+    var call =
+        new Call(
+            new Transport(
+                HttpClient.newHttpClient(),
+                List.of(broker.url),
+                null,
+                Duration.ZERO,
+                Duration.ZERO,
+                Duration.ZERO,
+                Codec.DEFAULT,
+                false),
+            "PUT",
+            "/v1/queues/%s",
+            "dead_letter");
+    call.body(Map.of("dead_letter", "a", "run_at", "b"));
+    Map.of(
+            "the request body at target/retry/delay_max_ms must be >= 0",
+                "retryDelayMax must be >= 0 ms",
+            "the request body at jobs/3/retry/attempts must be <= 100",
+                "jobs[3].attempts must be <= 100",
+            "the request body at 0/for must be a duration", "duration must be a duration",
+            "queue dead_letter has a run_at: use token_bucket",
+                "queue dead_letter has a runAt: use token_bucket")
+        .forEach(
+            (sent, shown) ->
+                assertEquals(
+                    shown, new Problem(400, "bad-request", sent).inOptionNames(call).detail()));
   }
 
   @Test
