@@ -13,6 +13,7 @@ interface DriverEvent {
   readonly token: number
   readonly job: string
   readonly attempt: number
+  readonly enqueued_at: string
   readonly payload: unknown
   readonly kind: string
   readonly message: string

@@ -166,6 +166,10 @@ final class Driver {
       case "jobs.promote" -> client.jobs().promote(queue, text("job"));
       case "jobs.delete" -> run(() -> client.jobs().delete(queue, text("job")));
       case "jobs.list" -> client.jobs().list(queue, jobFilter());
+      case "jobs.retry_many" -> client.jobs().retryMany(queue, bulkFilter());
+      case "jobs.cancel_many" -> client.jobs().cancelMany(queue, bulkFilter());
+      case "jobs.promote_many" -> client.jobs().promoteMany(queue, bulkFilter());
+      case "jobs.delete_many" -> client.jobs().deleteMany(queue, bulkFilter());
       case "jobs.work" -> await(startWorker());
       case "schedules.set" -> client.schedules().set(name, schedule());
       case "schedules.get" -> client.schedules().get(name);
@@ -307,6 +311,10 @@ final class Driver {
     settings = rate("group_rate_limit").map(settings::groupRateLimit).orElse(settings);
     settings = optional("jitter").map(Double::valueOf).map(settings::retryJitter).orElse(settings);
     settings = integer("stalls").map(settings::stalls).orElse(settings);
+    settings = duration("retention_ms").map(settings::retention).orElse(settings);
+    settings = integer("retention_jobs").map(settings::retentionJobs).orElse(settings);
+    settings = duration("failed_retention_ms").map(settings::failedRetention).orElse(settings);
+    settings = integer("failed_retention_jobs").map(settings::failedRetentionJobs).orElse(settings);
     return duration("retry_delay_ms").map(settings::retryDelay).orElse(settings);
   }
 
@@ -330,6 +338,17 @@ final class Driver {
         .map(state -> JobState.valueOf(state.toUpperCase(Locale.ROOT)))
         .map(filter::state)
         .orElse(filter);
+  }
+
+  private JobFilter bulkFilter() {
+    if (!request.has("filter")) {
+      return null;
+    }
+    var filter = JobFilter.all();
+    for (var condition : request.get("filter").properties()) {
+      filter = filter.with(condition.getKey(), condition.getValue().textValue());
+    }
+    return request.has("dry_run") ? filter.dryRun() : filter;
   }
 
   private List<NewJob> batch() {
@@ -395,7 +414,9 @@ final class Driver {
             .put("job", job.id())
             .put("name", job.name())
             .put("attempt", job.attempt())
+            .put("max_attempts", job.maxAttempts())
             .put("last_attempt", job.isLastAttempt())
+            .put("enqueued_at", job.enqueuedAt().toString())
             .put("group", job.group().orElse(null))
             .put("schedule_id", job.scheduleId().orElse(null))
             .set("payload", job.payload());
@@ -488,7 +509,7 @@ final class Driver {
   }
 
   private Optional<Duration> duration(String field) {
-    return optional(field).map(Long::valueOf).map(Duration::ofMillis);
+    return optional(field).map(ms -> Duration.ofNanos(Math.round(Double.valueOf(ms) * 1e6)));
   }
 
   private static ObjectNode describe(Exception failure) {

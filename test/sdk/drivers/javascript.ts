@@ -17,7 +17,7 @@ type Fields<Names extends string, Value> = Readonly<Record<Names, Value>>
 /** The arguments of all operations. Each request has only some of them. */
 type Request = Fields<'id' | 'client' | 'target' | 'work' | 'limit' | 'attempts', number> &
   Fields<'fence' | 'cost' | 'priority' | 'concurrency' | `${string}_ms`, number> &
-  Fields<'group_concurrency' | 'jitter' | 'stalls' | 'progress', number> &
+  Fields<'group_concurrency' | 'jitter' | 'stalls' | 'progress' | `${string}_jobs`, number> &
   Fields<'rate_limit' | 'group_rate_limit', { limit: number; window: string }> &
   Fields<'op' | 'name' | 'namespace' | 'key' | 'lease' | 'by' | 'queue' | 'job' | 'owner', string> &
   Fields<
@@ -28,10 +28,11 @@ type Request = Fields<'id' | 'client' | 'target' | 'work' | 'limit' | 'attempts'
   Fields<'urls' | 'topics' | 'payloads' | 'depends_on' | 'last_depends_on', string[]> &
   Fields<'tenant' | 'type' | 'topic' | 'integer' | 'idempotency_key' | 'status_topic' | 'link', string> &
   Fields<'event_types' | 'names', string[]> &
-  Fields<'endpoint_settings' | 'retry', object> &
+  Fields<'endpoint_settings' | 'retry' | 'filter', object> &
   Fields<'payload' | 'result', unknown> &
   Fields<'fail_closed' | 'unserializable' | 'hangs' | 'routing' | 'debounce' | 'at_most_once', boolean> &
   Fields<'match' | 'descriptor', Record<string, string>> &
+  Fields<'dry_run', boolean> &
   Fields<'descriptor_header', string> &
   Fields<'unit', 'domain' | 'key'> &
   Fields<'state', Job['state']>
@@ -82,6 +83,10 @@ async function runJob({ id, progress, log, hangs }: Request, job: RunningJob, si
   if (log !== undefined) job.log(log)
   const results = job.dependsOn && (await job.dependencyResults())
   return runWork(id, { ...job, job: job.id, dependency_results: results }, signal, hangs)
+}
+
+function bulkFilter({ filter, dry_run: dryRun }: Request): object {
+  return filter && { ...filter, dryRun }
 }
 
 function fenced<Service extends Millrace['counters' | 'jobs']>(service: Service, work?: number): Service {
@@ -186,7 +191,11 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
     const { attempts, retry_delay_ms: delay_ms, jitter, stalls } = request
     const { timeout_ms, concurrency, group_concurrency, rate_limit, group_rate_limit } = request
     const limits = { timeout_ms, concurrency, group_concurrency, rate_limit, group_rate_limit }
-    return queues.set(request.name, fromWire({ ...limits, retry: { attempts, delay_ms, jitter, stalls } }))
+    const retention = Object.fromEntries(Object.entries(request).filter(([name]) => /retention/.test(name)))
+    return queues.set(
+      request.name,
+      fromWire({ ...limits, ...retention, retry: { attempts, delay_ms, jitter, stalls } }),
+    )
   },
   'queues.pause': ({ queues }, { name }) => queues.pause(name),
   'queues.resume': ({ queues }, { name }) => queues.resume(name),
@@ -227,6 +236,10 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
   'jobs.retry': ({ jobs }, { queue, job }) => jobs.retry(queue, job),
   'jobs.promote': ({ jobs }, { queue, job }) => jobs.promote(queue, job),
   'jobs.delete': ({ jobs }, { queue, job }) => jobs.delete(queue, job),
+  'jobs.retry_many': ({ jobs }, request) => jobs.retryMany(request.queue, bulkFilter(request)),
+  'jobs.cancel_many': ({ jobs }, request) => jobs.cancelMany(request.queue, bulkFilter(request)),
+  'jobs.promote_many': ({ jobs }, request) => jobs.promoteMany(request.queue, bulkFilter(request)),
+  'jobs.delete_many': ({ jobs }, request) => jobs.deleteMany(request.queue, bulkFilter(request)),
   'jobs.work'({ jobs }, request) {
     const { id, queue, concurrency, lease_ms: leaseMs, stop_timeout_ms: timeoutMs } = request
     const onError = (error: unknown) => emit({ id, event: 'worker-error', ...describeError(error) })

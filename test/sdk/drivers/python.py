@@ -69,7 +69,9 @@ def start_work(id: int, options: Json, handle: HeldLock | LeasedJob, results: ob
             "job": handle.id,
             "name": handle.name,
             "attempt": handle.attempt,
+            "max_attempts": handle.max_attempts,
             "last_attempt": handle.last_attempt,
+            "enqueued_at": handle.enqueued_at.isoformat(),
             "payload": handle.payload,
             "schedule_id": handle.schedule_id,
             "group": handle.group,
@@ -212,6 +214,8 @@ def sdk_arguments(op: str, fields: Json) -> Json:
             *payloads, last = arguments.pop("payloads")
             last_job = NewJob(last, depends_on=arguments.pop("last_depends_on", None))
             arguments["jobs"] = [*map(NewJob, payloads), last_job]
+        case _ if "filter" in arguments:
+            arguments |= arguments.pop("filter") or {"all": True}
         case "schedules.set":
             arguments["target"] = {"queue": arguments.pop("queue"), "payload": arguments.pop("payload")}
         case "webhooks.send" if "integer" in arguments:

@@ -197,6 +197,70 @@ export const SERVICE_SCENARIOS: Scenarios = {
       await expectError(client.enqueue(name, options), 'InvalidRequest')
   },
 
+  async 'accepts negative and fractional delays'({ connectViaProxy, name }) {
+    const { client, proxy } = await connectViaProxy()
+    expect(await client.call('queues.set', { name, retry_delay_ms: -5 })).toMatchObject({ name })
+    await client.call('queues.set', { name, retry_delay_ms: 100.25 })
+    expect(proxy.count(/"delay_ms":101\b/)).toBe(1)
+    const late = await client.enqueue(name, { delay_ms: -1_500.5 })
+    expect(await client.call('jobs.get', late)).toMatchObject({ state: 'waiting' })
+    await client.enqueue(name, { delay_ms: -1, run_at: new Date().toISOString() })
+    for (const [delayMs, sentMs] of [
+      [0.25, 1],
+      [HOUR_MS + 0.25, HOUR_MS + 1],
+      [2_007, 2_007],
+    ]) {
+      await client.enqueue(name, { delay_ms: delayMs })
+      expect(proxy.count(new RegExp(`"delay_ms":${sentMs}\\b`))).toBe(1)
+    }
+  },
+
+  async "names the caller's option in an error"({ client, name }) {
+    await client.call('queues.set', { name })
+    const messageOf = async (call: Promise<unknown>) => (await expectError(call, 'InvalidRequest')).message
+    const twoYearsMs = 2 * 366 * 24 * HOUR_MS
+    expect(await messageOf(client.enqueue(name, { delay_ms: twoYearsMs }))).toMatch(
+      /^delayMs .* 31622400000$|^delay .* 31622400000 ms$|^the delay .* 31622400 seconds$/,
+    )
+    expect(await messageOf(client.call('locks.hold', { name, owner: 'ann', ttl_ms: 1 }))).toMatch(
+      /^(ttlMs .*|ttl .* (ms|seconds)|ttl must be from .*)$/,
+    )
+    expect(await messageOf(client.call('queues.set', { name, attempts: 0 }))).toMatch(
+      /^(retry\.)?attempts must/,
+    )
+    const both = { delay_ms: 1, run_at: new Date().toISOString() }
+    expect(await messageOf(client.enqueue(name, both))).toMatch(/runAt and delay(Ms)?\b|run_at and delay$/)
+  },
+
+  async 'applies bulk actions to more jobs than one step handles'({ client, name: queue }) {
+    await client.call('queues.set', { name: queue })
+    await client.call('jobs.enqueue_many', { queue, payloads: Array(700).fill(1) })
+    await client.enqueue(queue, { name: 'later', delay_ms: HOUR_MS })
+    const change = (action: string, filter: object, options = {}) =>
+      client.call(`jobs.${action}_many`, { queue, filter, ...options })
+    const expectCounts = async (counts: object) =>
+      expect(await client.call('queues.get', { name: queue })).toMatchObject({ counts })
+    expect(await change('delete', {}, { dry_run: true })).toEqual({ changed: 701, skipped: 0 })
+    expect(await change('cancel', { name: '' })).toEqual({ changed: 700, skipped: 0 })
+    await expectCounts({ cancelled: 700, delayed: 1 })
+    expect(await change('promote', { state: 'cancelled' })).toEqual({ changed: 0, skipped: 700 })
+    expect(await change('promote', { name: 'later' })).toEqual({ changed: 1, skipped: 0 })
+    expect(await change('retry', { state: 'cancelled' })).toEqual({ changed: 700, skipped: 0 })
+    await expectCounts({ waiting: 701 })
+    expect(await change('delete', {})).toEqual({ changed: 701, skipped: 0 })
+    await expectCounts({ waiting: 0 })
+  },
+
+  async 'selects no job for a missing filter or a null condition'({ client, name: queue }) {
+    await client.call('queues.set', { name: queue })
+    const job = await client.enqueue(queue)
+    for (const filter of [undefined, { name: null }, { id: null }, { state: 'waiting', name: null }])
+      for (const action of ['retry', 'cancel', 'promote', 'delete'])
+        await expectError(client.call(`jobs.${action}_many`, { queue, filter }), 'InvalidRequest')
+    expect(await client.call('jobs.delete_many', { queue, filter: { id: '' } })).toMatchObject({ changed: 0 })
+    expect(await client.call('jobs.get', job)).toMatchObject({ state: 'waiting' })
+  },
+
   async 'deduplicates jobs'({ client, name }) {
     await client.call('queues.set', { name })
     const enqueue = () =>

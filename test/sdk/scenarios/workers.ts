@@ -125,6 +125,52 @@ export const WORKER_SCENARIOS: Scenarios = {
     expect(await client.call('jobs.wait_for', job)).toMatchObject({ state: 'completed', attempt: 1 })
   },
 
+  async 'waits for the outcome of a job that its queue does not keep'({ client, name }) {
+    await client.call('queues.set', { name })
+    const worker = client.start('jobs.work', { queue: name })
+    for (const retention of [
+      { retention_ms: 0, failed_retention_ms: 0 },
+      { retention_jobs: 0, failed_retention_jobs: 0 },
+    ])
+      for (const [outcome, expected] of [
+        [{ result: 7 }, { state: 'completed', result: 7 }],
+        [{ throw: 'non-retryable' }, { state: 'failed', error: expect.stringContaining('boom') }],
+      ]) {
+        await client.call('queues.set', { name, ...retention })
+        const job = await client.enqueue(name)
+        await client.finish(await worker.next('started'), outcome)
+        await eventually(() => expectError(client.call('jobs.get', job), 'NotFound'))
+        expect(await client.call('jobs.wait_for', job)).toMatchObject(expected!)
+      }
+  },
+
+  async 'keeps failed jobs if it keeps no completed ones, and frees their deduplication IDs'({
+    client,
+    name,
+  }) {
+    await client.call('queues.set', { name, retention_jobs: 0 })
+    const worker = client.start('jobs.work', { queue: name })
+    const run = async (outcome: Fields) => {
+      const job = await client.enqueue(name, { deduplication_id: 'order-17' })
+      await client.finish(await worker.next('started'), outcome)
+      await client.call('jobs.wait_for', job)
+      return job
+    }
+    const [failed, completed] = [await run({ throw: 'non-retryable' }), await run({ result: 1 })]
+    await eventually(() => expectError(client.call('jobs.get', completed), 'NotFound'))
+    expect(await client.call('jobs.get', failed)).toMatchObject({ state: 'failed' })
+  },
+
+  async 'passes the attempt limit and the enqueue time to a handler'({ client, broker, name }) {
+    await client.call('queues.set', { name, attempts: 7 })
+    const { job } = await client.enqueue(name)
+    const handler = await client.start('jobs.work', { queue: name }).next('started')
+    const stored = await broker.send<{ enqueued_at: string }>(`GET /v1/queues/${name}/jobs/${job}`)
+    expect(handler).toMatchObject({ attempt: 1, max_attempts: 7 })
+    expect(Date.parse(handler.enqueued_at)).toBe(Date.parse(stored.enqueued_at))
+    await client.finish(handler)
+  },
+
   async 'passes payloads and results unchanged'({ client, name }) {
     await client.call('queues.set', { name })
     const worker = client.start('jobs.work', { queue: name })
