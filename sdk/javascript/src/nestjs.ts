@@ -1,3 +1,4 @@
+// biome-ignore-all lint/complexity/noStaticOnlyClass: NestJS identifies a module by its class
 /** The entry point `millrace-client/nestjs`. See docs/guides/nestjs.md. */
 import type { DynamicModule, FactoryProvider } from '@nestjs/common'
 // tidy: allow package: an optional peer dependency of the SDK's package, for this entry point only
@@ -60,7 +61,6 @@ export function Process(name: string) {
   }
 }
 
-// biome-ignore lint/complexity/noStaticOnlyClass: NestJS identifies a module by its class
 /** A global NestJS module that provides a `Millrace` client, and runs a worker for each `@Processor`. */
 export class MillraceModule {
   /** Import the result once, in your root module. */
