@@ -29,6 +29,9 @@ payloads, are printed unchanged.
 Resources share the verbs \`list\`, \`describe\` and \`delete\`. \`create\` never changes an existing resource, and \`alter\`
 never creates one. \`set\` does both, and keeps the settings that you omit.
 
+If a name starts with \`-\`, put it last, after \`--\`: \`millrace lock acquire --ttl 1m -- -abc\`. Join such a value to
+its option with \`=\`: \`--tenant=-abc\`. Scripts that pass generated IDs should always use these forms.
+
 Durations combine the units \`ms\`, \`s\`, \`m\`, \`h\`, \`d\` and \`w\`, as in \`90s\` or \`1h30m\`.
 
 If a request is delayed, the command prints the reason on stderr and keeps retrying. Most commands give up

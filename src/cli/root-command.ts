@@ -82,6 +82,12 @@ export async function runProgram(
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error
     if (error.exitCode === 0) return EXIT_OK
+    if (
+      /unknownOption|issingArgument/.test(error.code) &&
+      args.some((arg) => /^-[^-]./.test(arg)) &&
+      !isJson(program)
+    )
+      runner.io.log("(if a name starts with '-', put it after '--', or write --option=NAME)")
     if (!isJson(program)) return EXIT_USAGE
     const message =
       error.code === 'commander.help' ? 'missing command: add --help to list the commands' : error.message

@@ -168,9 +168,12 @@ export function ownershipProperties(paused: string) {
   return { owner: OWNER_SCHEMA, blocked_reason: string(description) }
 }
 
-/** Returns the schema of the name of a stored definition, such as a schedule. */
+/**
+ * Returns the schema of the name of a stored definition, such as a schedule. It accepts any base64url ID. It rejects a
+ * leading dot, because `.` and `..` cannot be segments of a URL path.
+ */
 export function definitionName(noun: string) {
-  const pattern = '^[A-Za-z0-9][A-Za-z0-9._-]{0,199}$'
+  const pattern = '^[A-Za-z0-9_-][A-Za-z0-9._-]{0,199}$'
   return string(`The ${noun} name: up to 200 letters, digits, dots, hyphens and underscores.`, { pattern })
 }
 

@@ -164,7 +164,7 @@ class Crontab:
         ("clean", {"schedule": "@daily"}, "replace the key 'schedule' with 'pattern'$"),
         ("clean", {}, "set 'pattern'"),
         ("clean up", {"pattern": "@daily"}, "rename it, for example to 'clean-up'"),
-        ("_clean", {"schedule": 30}, "rename .* 'clean' .*; replace the key .*; replace 30 "),
+        (".clean", {"schedule": 30}, "rename .* 'clean' .*; replace the key .*; replace 30 "),
     ],
 )
 async def test_explains_a_celery_beat_entry(client: AsyncMillrace, name: str, entry: Any, fix: str) -> None:

@@ -17,6 +17,12 @@ it('sums samples that have the same labels', () => {
   expect(readerOf([jobs('a', 1), jobs('b', 2), jobs('a', 4)])()).toEqual([jobs('a', 5), jobs('b', 2)])
 })
 
+it('adds a resource named __other to the series of that name', () => {
+  const samples = [jobs('__other', 5), ...Array.from({ length: 101 }, (_, index) => jobs(`q${index}`, 1))]
+  const read = readerOf(samples)()
+  expect(read.filter((each) => JSON.stringify(each).includes('__other'))).toEqual([jobs('__other', 6)])
+})
+
 it('limits a metric to 100 series and sums the rest as __other', () => {
   const samples = Array.from({ length: 102 }, (_, index) => jobs(`q${index}`, 1))
   const read = readerOf(samples)

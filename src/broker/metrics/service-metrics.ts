@@ -60,6 +60,8 @@ function createBoundedReader(
     for (const [id, sum] of sums)
       if (
         labels.every((label) => label in sum.labels) &&
+        // A user can name a resource `__other`, and a scrape must not have the same series twice.
+        (labels.length === 0 || labels.some((label) => sum.labels[label] !== OVERFLOW_LABEL)) &&
         (isBounded || reportedIds.has(id) || reportedIds.size < SERIES_MAX)
       ) {
         reportedIds.add(id)

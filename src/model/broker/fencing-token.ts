@@ -1,5 +1,5 @@
 /** A valid lock name. Colons are allowed because Redis clients use them as separators, as in `orders:42`. */
-export const LOCK_NAME = /^[A-Za-z0-9][A-Za-z0-9._:-]{0,199}$/
+export const LOCK_NAME = /^[A-Za-z0-9_-][A-Za-z0-9._:-]{0,199}$/
 
 /** The distributed lock that guards a write, and the sender's fencing token for that lock. */
 export interface Fence {

@@ -9,7 +9,7 @@ let batch = 0
 
 beforeAll(async () => {
   fixture = await EndpointFixture.start()
-  await fixture.createTopics(['events', 'mine', 'other', 'ordered', 'slow', 'exact'])
+  await fixture.createTopics(['events', 'mine', 'other', 'ordered', 'slow', 'exact', 'ids'])
   await fixture.createTopics(['compacted'], { 'cleanup.policy': 'compact', 'max.message.bytes': '1000' })
   await fixture.createTopics(['later'], { 'delayed.target': 'other' })
   await fixture.createTopics(['fenced'], { 'fence.required': 'true' })
@@ -68,6 +68,17 @@ it('applies each kind of row once, and wakes a waiting worker', async () => {
     { key: 'k', value: '[1]', headers: [{ key: 'last' }, trailer] },
     { key: 'acme', value: '7', headers: [{ value: 'acme' }, { value: 'paid' }, { value: 'e1' }, trailer] },
   ])
+})
+
+it.each(['_abc', '-abc', '__x', '--x'])('applies rows for the tenant and queue %s', async (name) => {
+  await fixture.admin(`PUT /v1/queues/${name}`, {})
+  const event = { tenant: name, type: 'paid', payload: 7, id: name }
+  const rows = [
+    row('webhook', 'ids', event, name),
+    row('job', name, { payload: 1 }),
+    row('counter', name, { name }),
+  ]
+  expect(await send(rows)).toEqual(Array(3).fill('applied'))
 })
 
 it("stores a record's JSON as it was written, without parsing it", async () => {

@@ -12,6 +12,16 @@ export const SERVICE_SCENARIOS: Scenarios = {
     await expectError(client.call('limits.check', { name, key: 'ann' }), 'NotFound')
   },
 
+  async 'accepts names that start with an underscore or a hyphen'({ client, name: id }) {
+    for (const name of [`_${id}`, `-${id}`, `__${id}`, `--${id}`]) {
+      await client.call('limits.set', { name, limit: 3, window_ms: HOUR_MS })
+      expect(await client.call('limits.check', { name, key: name })).toMatchObject({ remaining: 2 })
+      await client.call('queues.set', { name })
+      await client.call('jobs.enqueue', { queue: name, payload: 1 })
+      await client.finish(await client.start('locks.hold', { name, owner: name }).next('started'))
+    }
+  },
+
   async 'returns a rejected limit check as a result'({ client, name }) {
     await client.call('limits.set', { name, limit: 3, window_ms: HOUR_MS })
     const check = (key: string) => client.call('limits.check', { name, key, cost: 2 })

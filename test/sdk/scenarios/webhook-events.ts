@@ -72,7 +72,8 @@ export const WEBHOOK_EVENT_SCENARIOS: Scenarios = {
   }) {
     const receiver = await WebhookReceiver.open()
     defer(() => receiver.close())
-    const tenants = [`${name}-ann`, `${name}-bob`] as const
+    // A nanoid can start with either character.
+    const tenants = [`_${name}-ann`, `-${name}-bob`] as const
     const attemptsOf = (tenant: string, filter = {}) =>
       client.call('webhooks.tenant_attempts', { tenant, ...filter })
     await broker.send(`POST /v1/topics/${name}/records`, { value: null })

@@ -26,7 +26,7 @@ import { traceSend } from './tracing.ts'
 
 /** The longest time for which a broker waits for the receiver of a test event. */
 const TEST_WAIT_MS = 20_000
-const TENANT = /^[A-Za-z0-9][A-Za-z0-9._-]{0,199}$/
+const TENANT = /^[A-Za-z0-9_-][A-Za-z0-9._-]{0,199}$/
 const EVENT_ID = /^[\x21-\x2d\x2f-\x7e]{1,255}$/
 export const EVENT_FIELDS = ['tenant', 'type', 'payload', 'id', 'topic'] as const
 
@@ -159,7 +159,7 @@ export function encodeEvent(event: WebhookEvent, extra: readonly unknown[]) {
   const id = keyText(event.id) ?? `msg_${sha256Hex(`${tenant}\n${key ?? uniqueId()}`).slice(0, 32)}`
   if (typeof tenant !== 'string' || !TENANT.test(tenant))
     throw new InvalidRequestError(
-      `the tenant '${tenant}' is invalid: use up to 200 letters, digits, '.', '_' and '-', and start with a letter or digit`,
+      `the tenant '${tenant}' is invalid: use up to 200 letters, digits, '.', '_' and '-', and do not start with '.'`,
     )
   if (typeof type !== 'string' || type === '')
     throw new InvalidRequestError('the event type must be a non-empty string')

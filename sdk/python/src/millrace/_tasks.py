@@ -352,11 +352,11 @@ class TaskDeclarations:
 
 def _schedule_problems(name: object, pattern: object, options: Mapping[str, object]) -> Iterator[str]:
     """Yields the fix for each mistake, because an entry from Celery beat usually has several."""
-    valid_name = re.sub(r"[^A-Za-z0-9._-]+", "-", str(name)).lstrip("._-")[:200] or "report"
+    valid_name = re.sub(r"[^A-Za-z0-9._-]+", "-", str(name)).lstrip(".")[:200] or "report"
     if name != valid_name:
         yield (
             f"rename it, for example to {valid_name!r} (up to 200 letters, digits, dots, hyphens and"
-            " underscores, starting with a letter or digit)"
+            " underscores, not starting with a dot)"
         )
     if "schedule" in options:
         yield "replace the key 'schedule' with 'pattern'"

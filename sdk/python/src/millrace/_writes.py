@@ -33,7 +33,7 @@ EVENT_TOPIC = "webhook-events"
 
 # A rule is a pattern and its description.
 _CHARACTERS = "letters, digits, '.', '_' and '-'"
-NAME = r"[A-Za-z0-9][\w.-]{0,199}", f"up to 200 {_CHARACTERS}, and start with a letter or digit"
+NAME = r"[\w-][\w.-]{0,199}", f"up to 200 {_CHARACTERS}, and do not start with '.'"
 TOPIC = r"(?!\.\.?\Z)[\w.-]{1,249}", f"up to 249 {_CHARACTERS}"
 NOT_EMPTY = r".+", "a non-empty string"
 _SHORT = r"[^\ud800-\udfff]{1,200}", "1 to 200 characters"

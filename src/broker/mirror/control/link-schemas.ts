@@ -26,7 +26,10 @@ const CERTIFICATES = {
   cert: string('The client certificate chain, as PEM.', PEM),
 }
 
-export const LINK_PARAMETERS = { name: definitionName('link') }
+/** Messages put a link's name into commands to copy, where it must not look like an option. */
+export const LINK_PARAMETERS = {
+  name: { ...definitionName('link'), pattern: '^[A-Za-z0-9][A-Za-z0-9._-]{0,199}$' },
+}
 
 const SERVICES = exactObject('LinkServices', {
   description: 'What the link shares with the built-in services of another Millrace cluster.',

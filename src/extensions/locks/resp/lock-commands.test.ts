@@ -34,10 +34,14 @@ it('ignores renew and release with a stale token', async () => {
   expect(await holderOf(name)).toMatchObject({ token: next, owner: 'bob' })
 })
 
+it.each(['_abc', '-abc'])('acquires the lock %s', async (id) => {
+  expect(await redis.call('LOCK.ACQUIRE', id, 1_000)).toBeGreaterThan(0)
+})
+
 it('rejects an invalid lock name, TTL, owner or token', async () => {
   const errorOf = async (...args: readonly (string | number)[]) =>
     await redis.call(String(args[0]), ...args.slice(1)).catch((error: Error) => error.message)
-  for (const invalid of ['', 'a b', '-a', 'x'.repeat(201)])
+  for (const invalid of ['', 'a b', '.a', 'x'.repeat(201)])
     for (const command of ['LOCK.ACQUIRE', 'LOCK.RENEW', 'LOCK.RELEASE'])
       expect(await errorOf(command, invalid, 1_000)).toMatch(/^ERR invalid lock name/)
   for (const invalid of ['', 'x', 999, 86_400_001, '1e4'])

@@ -67,14 +67,14 @@ const SYNC_FRACTION_MAX = 0.1
 export const RULE_ENTRIES_MAX = 16
 export const LIMIT_KEY_LENGTH_MAX = 256
 /**
- * Valid names of rate limits and domains. They need no escaping in URL paths or headers, and must start with
- * a letter or digit, which excludes `__proto__`.
+ * Valid names of rate limits and domains. They need no escaping in URL paths or headers. The keys of a
+ * descriptor follow the same rule, so `__proto__` is excluded.
  */
-export const LIMIT_NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._-]{0,99}$/
+export const LIMIT_NAME_PATTERN = /^(?!__proto__$)[A-Za-z0-9_-][A-Za-z0-9._-]{0,99}$/
 /** A limit with this name would collide with the route `/v1/limits/watch`. */
 const RESERVED_NAME = 'watch'
 export const LIMIT_NAME_REQUIREMENT =
-  'have 1 to 100 letters, digits, dots, hyphens or underscores and start with a letter or digit'
+  'have 1 to 100 letters, digits, dots, hyphens or underscores, and neither start with a dot nor be __proto__'
 
 export function isLimitName(value: unknown): value is string {
   return typeof value === 'string' && LIMIT_NAME_PATTERN.test(value)
@@ -104,7 +104,7 @@ const RULE_FIELDS: FieldValidators<Exclude<keyof LimitRule, 'envoy'>> = {
   match: {
     // An empty `match` would match nothing, although it appears to match everything.
     isValid: (value) => isRecordOf(value, isLimitKey) && Object.keys(value as object).length > 0,
-    requirement: `be an object with 1 to ${RULE_ENTRIES_MAX} string values and keys that start with a letter or digit, such as {"user":"*"}`,
+    requirement: `be an object with 1 to ${RULE_ENTRIES_MAX} string values and keys that are valid limit names, such as {"user":"*"}`,
   },
   replaces: {
     isValid: (value) =>
@@ -119,7 +119,11 @@ const RULE_FIELDS: FieldValidators<Exclude<keyof LimitRule, 'envoy'>> = {
     requirement: 'be an object that maps priorities to fractions from 0 to 1, such as {"low":0.5}',
   },
   shadow: { isValid: (value) => typeof value === 'boolean', requirement: 'be true or false' },
-  events: { isValid: isLimitName, requirement: `be a topic name and ${LIMIT_NAME_REQUIREMENT}` },
+  events: {
+    // The prefix `__` is reserved for internal topics.
+    isValid: (value) => isLimitName(value) && !value.startsWith('__'),
+    requirement: 'be a topic name of up to 100 characters that does not start with a dot or __',
+  },
   on_error: enumField(['allow', 'deny']),
   mode: enumField(LIMIT_MODES),
   sync: {

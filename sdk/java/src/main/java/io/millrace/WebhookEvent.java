@@ -14,7 +14,7 @@ import java.util.regex.Pattern;
  */
 public record WebhookEvent(
     String tenant, String type, Object payload, String idempotencyKey, String topic, String id) {
-  private static final Pattern TENANT = Pattern.compile("[A-Za-z0-9][A-Za-z0-9._-]{0,199}");
+  private static final Pattern TENANT = Pattern.compile("[A-Za-z0-9_-][A-Za-z0-9._-]{0,199}");
 
   /**
    * An event's ID, and where the event is stored.
@@ -31,7 +31,7 @@ public record WebhookEvent(
   public WebhookEvent {
     Arguments.require(
         tenant != null && TENANT.matcher(tenant).matches(),
-        "the tenant '%s' is invalid: use up to 200 letters, digits, '.', '_' and '-', and start with a letter or digit"
+        "the tenant '%s' is invalid: use up to 200 letters, digits, '.', '_' and '-', and do not start with '.'"
             .formatted(tenant));
     Arguments.require(type != null && !type.isEmpty(), "the event type must not be empty");
     Arguments.require(
