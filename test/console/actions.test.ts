@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import type { LeasedJobs } from '../../sdk/javascript/src/generated/paths.ts'
 import { BUILT_IN_SERVICES } from '../../src/broker/service-host/hosted-services.ts'
 import { passwordOf } from '../support/brokers/multi-auth-broker.ts'
 import { checkCommandSyntax } from '../support/browser/check-command-syntax.ts'
@@ -278,4 +279,45 @@ test('the CLI accepts the rarely used options of the forms', async () => {
     expect(await ui.act('Edit')).not.toContain('/dev/stdin')
     expect(await read(path)).toMatchObject(definition)
   }
+})
+
+test('retries only the failed jobs of one message', async () => {
+  const errors = [
+    'mailbox 1 is full',
+    'mailbox 2 is full',
+    'mailbox 3 is full',
+    'card declined',
+    'card declined',
+  ]
+  errors.push(...[...'ghijklmnop'].map((letter) => `unknown template ${letter}`))
+  const post = async (path: string, body: object) =>
+    (await api.call<LeasedJobs>('POST', `/v1/queues/-mail/${path}`, body)).body
+  await api.call('PUT', '/v1/queues/-mail', { retry: { attempts: 1 } })
+  await post('job-batches', { jobs: errors.map((payload) => ({ payload })) })
+  const { jobs } = await post('take', { max_jobs: 100 })
+  await post('reports', {
+    reports: jobs.map(({ id, token, payload: error }) => ({
+      id,
+      token,
+      action: 'fail',
+      error,
+      error_type: 'Error',
+    })),
+  })
+  const ui = await openPage('queues/-mail')
+  await ui.see('2 jobs with other messages')
+  await ui.click('3', ui.page.locator('.error-message', { hasText: 'mailbox' }))
+  await expect
+    .poll(() => ui.page.getByRole('row').filter({ hasText: '"' }).count(), { timeout: 10_000 })
+    .toBe(3)
+  await ui.audit('job-errors')
+  await ui.click('Retry these', ui.page.locator('.error-message', { hasText: '2 × card declined' }))
+  await ui.see('This changes 2 jobs')
+  await ui.see('card declined', ui.dialog)
+  await ui.audit('job-errors-retry')
+  expect(await ui.submit()).toMatch(/--error-fingerprint \w{8} -- -mail$/)
+  await ui.see('2 jobs changed')
+  expect((await read('queues/-mail/jobs?state=waiting'))['jobs']).toMatchObject(
+    Array(2).fill({ payload: 'card declined' }),
+  )
 })

@@ -84,6 +84,7 @@ export async function jobErrors(
       { title: 'ERROR-TYPE', name: true, value: (row) => row.error_type || null },
       { title: 'TYPE-TOTAL', numeric: true, value: (row) => row.count },
       { title: 'LAST-JOB', name: true, value: (row) => row.messages[0]!.job_id },
+      { title: 'FINGERPRINT', name: true, value: (row) => row.messages[0]!.fingerprint },
       { title: 'ERROR', value: (row) => shorten(row.messages[0]!.error) },
     ],
   })

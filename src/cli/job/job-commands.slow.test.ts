@@ -134,6 +134,10 @@ it('shows why jobs failed, and retries those with one type of error', async () =
   expect((await cli(`job describe broken ${ids[0]}`)).out).toMatch(
     /\nattempt 1: failed\n {2}worker .+\n {2}started_at .+\n {2}ended_at [\s\S]+ {2}error_stack\n {4}first\n {4}\\x1b\[0mlast\n/,
   )
+  const fingerprint = / ([0-9a-f]{8}) +exit code 4/.exec((await cli('job errors broken')).out)![1]
+  expect((await cli(`job list broken --error-fingerprint ${fingerprint}`)).lines.slice(1)).toEqual([
+    expect.stringContaining(ids[2]!),
+  ])
   expect((await cli("job retry broken --error-type 'exit code 3'")).notes).toEqual([
     'found 2 jobs to retry',
     'retried 2 jobs',

@@ -12,6 +12,7 @@ export interface JobFilterOptions {
   readonly deduplicationId?: string
   readonly search?: string
   readonly errorType?: string
+  readonly errorFingerprint?: string
   readonly since?: string
   readonly until?: string
 }
@@ -27,13 +28,14 @@ export function withJobFilterOptions(command: CliCommand): CliCommand {
       'select jobs whose payload, deduplication ID, group, trace ID, error or result has this text',
     )
     .option('--error-type <type>', 'select jobs whose last error has this type (see `job errors`)')
+    .option('--error-fingerprint <id>', 'select jobs whose last error has this message (see `job errors`)')
     .option('--since <time>', 'select jobs enqueued since this UTC time or duration ago, such as 2h')
     .option('--until <time>', 'select jobs enqueued before this UTC time or duration ago')
 }
 
 /** Converts the options to the filter of the HTTP API. Durations count back from `nowMs`. */
 export function toJobFilter(options: JobFilterOptions, nowMs: number) {
-  const { state, name, deduplicationId, search, errorType, since, until } = options
+  const { state, name, deduplicationId, search, errorType, errorFingerprint, since, until } = options
   const toTime = (text: string | undefined, option: string) => {
     if (text === undefined) return undefined
     const agoMs = parseDuration(text)
@@ -45,6 +47,7 @@ export function toJobFilter(options: JobFilterOptions, nowMs: number) {
     deduplication_id: deduplicationId,
     search,
     error_type: errorType,
+    error_fingerprint: errorFingerprint,
     since: toTime(since, '--since'),
     until: toTime(until, '--until'),
   }

@@ -104,6 +104,23 @@ it('retries the failed jobs of one error type in steps, each of which is safe to
   expect((await call('GET /bulk')).counts).toMatchObject({ waiting: 600, failed: 300 })
 })
 
+it('lists and retries exactly the jobs that it counts for one message', async () => {
+  const errorOf = (index: number) =>
+    [`mailbox ${index} is full`, 'status code 503', 'status code 404', 'no paper', 'no ink'][index % 5]
+  await createQueue('messages', 20)
+  await failAll('messages', (index) => ({
+    error: errorOf(index),
+    error_type: index < 15 ? 'Error' : 'Other',
+  }))
+  const { messages } = (await call('GET /messages/job-errors')).errors[0]
+  expect(messages).toMatchObject(Array(5).fill({ count: 3 }))
+  const { fingerprint } = messages.find(({ error }: { error: string }) => error.startsWith('mailbox'))
+  const expected = ['job 10', 'job 5', 'job 0']
+  expect(await payloadsOf('messages', `error_fingerprint=${fingerprint}`)).toEqual(expected)
+  await call('POST /messages/job-actions', { action: 'retry', error_fingerprint: fingerprint })
+  expect(await payloadsOf('messages', 'state=waiting')).toEqual(expected)
+})
+
 it('does not apply a bulk action to jobs that are enqueued after its first step', async () => {
   await createQueue('late', 600)
   const { next: cursor } = await call('POST /late/job-actions', { action: 'delete' })

@@ -473,6 +473,7 @@ class AsyncJobs(FenceableService):
         id: str | None = None,
         search: str | None = None,
         error_type: str | None = None,
+        error_fingerprint: str | None = None,
         since: datetime | None = None,
         until: datetime | None = None,
     ) -> AsyncIterator[ListedJob]:
@@ -482,7 +483,7 @@ class AsyncJobs(FenceableService):
         the time of enqueueing.
         """
         filters = present(name=name, state=state, id=id, search=search, error_type=error_type)
-        filters |= settings_body(present(since=since, until=until))
+        filters |= settings_body(present(since=since, until=until, error_fingerprint=error_fingerprint))
         return self._transport.paginate(ListedJob, "jobs", "/v1/queues/{}/jobs", queue, **filters)
 
     async def errors(self, queue: str, *, name: str | None = None) -> JobErrors:

@@ -270,11 +270,12 @@ class JobErrorMessage:
     error: str
     count: int
     job_id: str
+    fingerprint: str
 
 
 @dataclass(frozen=True)
 class JobErrorGroup:
-    """The failed jobs whose last error has the same class, with the 3 most frequent messages."""
+    """The failed jobs whose last error has the same class, with the most frequent messages."""
 
     error_type: str
     count: int

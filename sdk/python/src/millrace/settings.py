@@ -102,6 +102,7 @@ class JobFilter(TypedDict, total=False):
     id: str
     search: str
     error_type: str
+    error_fingerprint: str
     since: datetime
     until: datetime
 

@@ -31,10 +31,12 @@ interface Props {
   readonly filter: JobFilter
   /** Names the jobs on the button. */
   readonly subject: string
+  /** An example of the message that the filter's `error_fingerprint` stands for. */
+  readonly message?: string
 }
 
 /** The button that changes all jobs that match a filter. Closing its dialog stops after the current step. */
-export function BulkJobChange({ queue, change, subject, ...props }: Props) {
+export function BulkJobChange({ queue, change, subject, message, ...props }: Props) {
   const filter: JobFilter = { ...(change === 'retry' && { state: 'failed' }), ...props.filter }
   const { label, states, effect, success } = CHANGES[change]
   const { state, id, name, search, error_type: errorType, since, until } = filter
@@ -64,6 +66,8 @@ export function BulkJobChange({ queue, change, subject, ...props }: Props) {
               'Deduplication ID': filter.deduplication_id,
               Contains: search,
               'Error type': errorType === '' ? 'None' : errorType,
+              'Error message': message && `${message} (numbers and IDs may differ)`,
+              'Error fingerprint': filter.error_fingerprint,
               'Enqueued from': since && <Time value={since} />,
               'Enqueued until': until && <Time value={until} />,
             }}

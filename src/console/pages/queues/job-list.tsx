@@ -1,5 +1,5 @@
 import { X } from 'lucide'
-import type { JobPage, ListedJob } from '../../../../sdk/javascript/src/generated/paths.ts'
+import type { JobErrorGroup, JobPage, ListedJob } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { api } from '../../lib/api.ts'
 import { formatCount, formatNumber } from '../../lib/format.ts'
 import { bindParameter, href, parameter, setParameters } from '../../lib/router.ts'
@@ -43,14 +43,6 @@ export function ErrorGroups({ queue }: { readonly queue: string }) {
         query={query}
         rows={({ errors }) => errors}
         rowKey={({ error_type: type }) => type}
-        rowActions={({ error_type: type }) => (
-          <BulkJobChange
-            queue={queue}
-            change="retry"
-            filter={{ ...byName, state: 'failed', error_type: type }}
-            subject="these"
-          />
-        )}
         columns={[
           {
             header: 'Error type',
@@ -67,21 +59,49 @@ export function ErrorGroups({ queue }: { readonly queue: string }) {
             ),
           },
           { header: 'Jobs', kind: 'number', cell: ({ count }) => formatNumber(count) },
+          { header: 'Last failure', cell: (group) => <Time value={group.failed_at} isRelative /> },
           {
             header: 'Most frequent messages',
             kind: 'fill',
-            cell: ({ messages }) =>
-              messages.map(({ job_id: id, error, count }) => (
-                <div key={id} class="error-message">
-                  {formatNumber(count)} ×{' '}
-                  <a href={href(['queues', queue, id])}>{error.slice(0, PREVIEW_LENGTH) || id}</a>
-                </div>
-              )),
+            cell: (group) => <ErrorMessages queue={queue} group={group} />,
           },
-          { header: 'Last failure', cell: (group) => <Time value={group.failed_at} isRelative /> },
         ]}
       />
     </Card>
+  )
+}
+
+/** The messages of one error type, each with the button that retries only its jobs. */
+function ErrorMessages({ queue, group }: { readonly queue: string; readonly group: JobErrorGroup }) {
+  const otherCount = group.messages.reduce((rest, { count }) => rest - count, group.count)
+  return (
+    <>
+      {group.messages.map(({ job_id: id, error, count, fingerprint }) => (
+        <div key={fingerprint} class="error-message">
+          <span>
+            <a
+              title="List these jobs"
+              href={href(['queues', queue], {
+                name: parameter('name'),
+                state: 'failed',
+                error_fingerprint: fingerprint,
+              })}
+            >
+              {formatNumber(count)}
+            </a>{' '}
+            × <a href={href(['queues', queue, id])}>{error.slice(0, PREVIEW_LENGTH) || id}</a>
+          </span>
+          <BulkJobChange
+            queue={queue}
+            change="retry"
+            filter={{ ...nameFilter(), state: 'failed', error_fingerprint: fingerprint }}
+            message={error.slice(0, PREVIEW_LENGTH)}
+            subject="these"
+          />
+        </div>
+      ))}
+      {otherCount > 0 && <div class="muted">{formatCount(otherCount, 'job')} with other messages</div>}
+    </>
   )
 }
 
@@ -119,14 +139,18 @@ export function JobList({ queue, names, isBusy }: ListProps) {
           options={{ '': 'All', ...STATE_LABELS }}
           {...bindParameter('state')}
         />
-        {filter.error_type !== undefined && (
-          <button
-            type="button"
-            title="Remove this filter"
-            onClick={() => setParameters({ error_type: '', cursor: '' })}
-          >
-            Error type: {parameter('error_type').slice(0, 20)} <Icon of={X} />
-          </button>
+        {['type', 'fingerprint'].map(
+          (field) =>
+            parameter(`error_${field}`) && (
+              <button
+                key={field}
+                type="button"
+                title="Remove this filter"
+                onClick={() => setParameters({ [`error_${field}`]: '', cursor: '' })}
+              >
+                Error {field}: {parameter(`error_${field}`).slice(0, 20)} <Icon of={X} />
+              </button>
+            ),
         )}
         {data && (data.jobs.length > 0 || data.next) && (
           <fieldset class="row row-end" aria-label="All matching jobs">
@@ -208,6 +232,7 @@ function currentFilter(): JobFilter {
     ...(state && { state }),
     ...nameFilter(),
     ...(parameter('deduplication_id') && { deduplication_id: parameter('deduplication_id') }),
+    ...(parameter('error_fingerprint') && { error_fingerprint: parameter('error_fingerprint') }),
     ...(search && { search }),
     ...(since && { since }),
     ...(until && { until }),

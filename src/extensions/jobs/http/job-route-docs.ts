@@ -132,7 +132,7 @@ export const JOB_ROUTE_DOCS = {
   listJobErrors: {
     summary: 'Group the failed jobs of a queue by error',
     description:
-      'Counts the failed jobs by the class of their last error. To get the jobs of one class, list them with `error_type`.',
+      'Counts the failed jobs by the class of their last error. To get the jobs of one class, list them with `error_type`. For one message, use `error_fingerprint`.',
     example: {
       parameters: OF_QUEUE,
       response: {
@@ -140,7 +140,9 @@ export const JOB_ROUTE_DOCS = {
           {
             error_type: 'TypeError',
             count: 600,
-            messages: [{ error: 'TypeError: fetch failed', count: 600, job_id: OF_JOB.id }],
+            messages: [
+              { error: 'TypeError: fetch failed', count: 600, job_id: OF_JOB.id, fingerprint: '5f3a9c01' },
+            ],
             failed_at: ENDED_AT,
           },
         ],

@@ -239,6 +239,9 @@ export const JOB_FILTER = {
     { minLength: 1, maxLength: 120 },
   ),
   error_type: string('Select only jobs whose last attempt had an error of this class.', { maxLength: 200 }),
+  error_fingerprint: string('Select only jobs whose last error has this `fingerprint` from `job-errors`.', {
+    pattern: '^[0-9a-f]{8}$',
+  }),
   since: string('Select only jobs that were enqueued at or after this RFC 3339 timestamp.'),
   until: string('Select only jobs that were enqueued before this RFC 3339 timestamp.'),
 } as const
@@ -296,11 +299,15 @@ export const BULK_RESULT_SCHEMA = object('BulkJobResult', {
 })
 
 const ERROR_MESSAGE = object('JobErrorMessage', {
-  description: 'The failed jobs whose error messages start alike, apart from numbers and hexadecimal IDs.',
+  description:
+    'The failed jobs whose error messages start alike, apart from hexadecimal IDs and numbers other than status codes.',
   properties: {
     error: string('The error message of the job that failed last, which is `job_id`.'),
     count: nonNegativeInteger('The number of failed jobs.'),
     job_id: JOB_ID,
+    fingerprint: string(
+      'Identifies this class and message within the queue. Pass it as `error_fingerprint`.',
+    ),
   },
 })
 
@@ -309,7 +316,10 @@ const ERROR_GROUP = object('JobErrorGroup', {
   properties: {
     error_type: string('The class of the error. Empty if the worker reported none.'),
     count: nonNegativeInteger('The number of failed jobs.'),
-    messages: arrayOf(ERROR_MESSAGE, 'The 3 most frequent messages, the most frequent first.'),
+    messages: arrayOf(
+      ERROR_MESSAGE,
+      'Up to 10 messages, the most frequent first. With many classes, up to 3.',
+    ),
     failed_at: string('When the last of these jobs failed, as an RFC 3339 timestamp.'),
   },
 })

@@ -144,10 +144,11 @@ const listJobErrors = defineRoute('GET', '/v1/queues/:queue/job-errors', {
       return {
         error_type: records.find(({ errorType }) => errorType)?.errorType ?? '',
         count,
-        messages: messages.map(({ id, count }, index) => ({
+        messages: messages.map(({ id, count, hash }, index) => ({
           error: records[index]!.error ?? '',
           count,
           job_id: id,
+          fingerprint: hash.toString(16).padStart(8, '0'),
         })),
         failed_at: formatTime(endedMs),
       }
@@ -169,7 +170,7 @@ async function findJobs(
   filter: Filter,
   options: Pick<JobScan, 'limit' | 'values' | 'isOldestFirst'>,
 ) {
-  const { search: text, id, state, error_type: errorType, cursor } = filter
+  const { search: text, id, state, error_type: errorType, error_fingerprint: fingerprint, cursor } = filter
   const [sinceMs, untilMs] = [parseTime('since', filter.since), parseTime('until', filter.until)]
   const query = {
     kind: 'list-jobs',
@@ -180,6 +181,7 @@ async function findJobs(
     deduplicationId: filter.deduplication_id,
     state,
     errorType,
+    messageHash: fingerprint === undefined ? undefined : Number.parseInt(fingerprint, 16),
     sinceMs,
     untilMs,
   } as const

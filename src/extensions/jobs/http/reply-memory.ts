@@ -2,7 +2,7 @@ import { ByteBudget } from '../../../base/byte-budget.ts'
 import { failWith, recheckAccess } from '../../../endpoint/http-problem.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import type { JobCommand, JobQuery } from '../state/job-commands.ts'
-import { ERROR_MESSAGES_MAX, ERROR_TYPES_MAX, SCAN_BYTES_MAX } from '../state/job-queries.ts'
+import { ERROR_MESSAGES_MAX, SCAN_BYTES_MAX } from '../state/job-queries.ts'
 import { TAKE_BYTES_MAX } from '../state/leases/allowance.ts'
 import { LISTED_WORKERS_MAX, MISSING_HANDLERS_MAX } from '../state/queue-activity.ts'
 import { TEXTS_MAX } from '../state/text-table.ts'
@@ -54,7 +54,7 @@ function replyBytesMax(message: JobCommand | JobQuery): number {
     case 'show-activity':
       return (TEXTS_MAX + LISTED_WORKERS_MAX * (1 + MISSING_HANDLERS_MAX)) * LIST_ENTRY_BYTES
     case 'list-errors':
-      return ERROR_TYPES_MAX * ERROR_MESSAGES_MAX * ERROR_RECORD_BYTES_MAX
+      return ERROR_MESSAGES_MAX * ERROR_RECORD_BYTES_MAX
     case 'list-jobs':
       return message.limit * LIST_ENTRY_BYTES + (message.values ? SCAN_BYTES_MAX + 2 * VALUE_BYTES_MAX : 0)
     case 'list-queues':

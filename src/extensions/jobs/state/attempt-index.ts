@@ -10,15 +10,15 @@ export interface AttemptValue {
   readonly bytes: number
   /** A keyed hash of the error type, or 0 if the value has no error. */
   readonly errorHash: number
-  /** A keyed 16-bit hash of the error message, or 0 if the value has no error. */
+  /** A keyed hash of the error type and message, or 0 if the value has no error. */
   readonly messageHash: number
 }
 
-/** Layout of a row: job number (6 bytes), slot (1), offset (6), size (3), error hash (4), message hash (2). */
-const ROW_BYTES = 22
+/** Layout of a row: job number (6 bytes), slot (1), offset (6), size (3), error hash (4), message hash (4). */
+const ROW_BYTES = 24
 const KEY = allocateRows(7)
 /** The memory of a row, including the unused space in its block. */
-const VALUE_MEMORY_BYTES = 24
+const VALUE_MEMORY_BYTES = 26
 
 /** Encodes values as consecutive rows, for an event. */
 export function encodeAttemptValues(values: readonly AttemptValue[]): Buffer {
@@ -30,7 +30,7 @@ export function encodeAttemptValues(values: readonly AttemptValue[]): Buffer {
     write48(rows, at + 7, offset)
     write24(rows, at + 13, bytes)
     rows.setInt32(at + 16, errorHash)
-    rows.setUint16(at + 20, messageHash)
+    rows.setUint32(at + 20, messageHash)
     at += ROW_BYTES
   }
   return encoded
@@ -95,6 +95,6 @@ function decodeRow(rows: DataView, at: number): AttemptValue {
     offset: read48(rows, at + 7),
     bytes: read24(rows, at + 13),
     errorHash: rows.getInt32(at + 16),
-    messageHash: rows.getUint16(at + 20),
+    messageHash: rows.getUint32(at + 20),
   }
 }

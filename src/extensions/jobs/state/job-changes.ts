@@ -171,7 +171,7 @@ export class JobChanges {
   /** Stores a value of an attempt. An empty text removes the value. */
   store(key: number, text: string, error: AttemptError | null = null): void {
     const errorHash = error === null ? 0 : this.queue.hasher.errorType(error.errorType)
-    const messageHash = error === null ? 0 : this.queue.hasher.errorMessage(error.error)
+    const messageHash = error === null ? 0 : this.queue.hasher.errorMessage(error.errorType, error.error)
     this.#attempts.push({ key, offset: 0, bytes: Buffer.byteLength(text), errorHash, messageHash })
     if (text !== '') this.values.push({ key, text })
   }

@@ -186,6 +186,7 @@ export interface JobScan {
   readonly values?: 'errors' | 'results'
   readonly state?: JobState | undefined
   readonly errorType?: string | undefined
+  readonly messageHash?: number | undefined
   /** Bounds the enqueue time. `untilMs` is exclusive. */
   readonly sinceMs?: number | undefined
   readonly untilMs?: number | undefined
@@ -362,6 +363,7 @@ export type JobReply =
           readonly id: string
           readonly last: StoredValue
           readonly count: number
+          readonly hash: number
         }[]
       }[]
       readonly failedCount: number

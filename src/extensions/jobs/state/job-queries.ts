@@ -11,9 +11,10 @@ export const SCAN_BYTES_MAX = 1024 * 1024
 /** The maximum number of jobs whose error type one query looks up. */
 const ERROR_LOOKUPS_MAX = 10_000
 /** The maximum number of error types in a reply. */
-export const ERROR_TYPES_MAX = 20
-/** The maximum number of messages of one error type in a reply. */
-export const ERROR_MESSAGES_MAX = 3
+const ERROR_TYPES_MAX = 20
+/** The maximum number of messages in a reply, which its error types share equally, and for one type. */
+export const ERROR_MESSAGES_MAX = 60
+const TYPE_MESSAGES_MAX = 10
 
 /** Returns a job with its payload and the history of its attempts. */
 export function showJob(
@@ -49,13 +50,15 @@ export function scanJobs(
   { readValue, wallMs }: ServiceContext,
 ): JobReply {
   const { jobs: table, hasher } = queue
-  const { errorType, values, limit } = query
+  const { errorType, messageHash, values, limit } = query
   const errorHash = errorType === undefined ? undefined : hasher.errorType(errorType)
   const jobs: StoredJob[] = []
   let [bytes, visitCount] = [0, 0]
   const next = scanCandidates(queue, query, (job) => {
     const record = job.sequence > 0 ? table.attempts.get(recordKey(job, 1)) : undefined
     if (errorHash !== undefined && record?.errorHash !== errorHash) return ++visitCount < ERROR_LOOKUPS_MAX
+    if (messageHash !== undefined && (record?.messageHash ?? 0) !== messageHash)
+      return ++visitCount < ERROR_LOOKUPS_MAX
     const found = { job: summarize(queue, job, unhandled), revision: revisionOf(job, wallMs) }
     if (values === undefined) return jobs.push(found) < limit
     const isNeeded = record !== undefined && (record.errorHash !== 0 || values === 'results')
@@ -109,13 +112,16 @@ export function groupErrors(
     .concat(jobs.lastRecordKeys('failed', ERROR_LOOKUPS_MAX - pinned.length - newest.length, nameId), pinned)
     .map((key) => jobs.attempts.get(key) ?? { key, errorHash: 0, messageHash: 0 })
   const lastJob = (group: typeof records) => jobs.get(jobNumberOfKey(group[0]!.key))!
-  const errors = largestGroups(records, (each) => each.errorHash, ERROR_TYPES_MAX).map((ofType) => ({
+  const types = largestGroups(records, (each) => each.errorHash, ERROR_TYPES_MAX)
+  const messagesMax = Math.min(TYPE_MESSAGES_MAX, Math.floor(ERROR_MESSAGES_MAX / types.length))
+  const errors = types.map((ofType) => ({
     count: ofType.length,
     endedMs: lastJob(ofType).atMs,
-    messages: largestGroups(ofType, (each) => each.messageHash, ERROR_MESSAGES_MAX).map((group) => ({
+    messages: largestGroups(ofType, (each) => each.messageHash, messagesMax).map((group) => ({
       id: jobIdOf(lastJob(group)),
       last: readValue(group[0]!.key, true),
       count: group.length,
+      hash: group[0]!.messageHash,
     })),
   }))
   return { kind: 'errors', errors, failedCount: jobs.countsByState(nameId).failed }

@@ -266,6 +266,7 @@ describe('a queue', () => {
       [3, { errorType: 'B', error: 'no user 1234' }],
       [2, { error: 'full' }],
       [1, { error: 'late' }],
+      [1, { error: 'rare' }],
     ])
     expect(scan({ errorType: 'B' }).jobs).toHaveLength(7)
   })

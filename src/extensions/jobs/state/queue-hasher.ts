@@ -1,8 +1,8 @@
 import { type HashSecret, keyHash } from '../../../base/rate/key-hash.ts'
 import type { DeduplicationHash } from './job-row.ts'
 
-/** Matches a number or a hexadecimal ID. The lookbehind keeps the search linear. */
-const NUMBER_OR_ID = /(?<![\da-f-])[a-f-]*\d[\da-f-]*/gi
+/** Matches a status code, which it captures, or a number or hexadecimal ID. The lookbehind keeps the search linear. */
+const NUMBER_OR_ID = /((?:status|code|http)\W{1,3}\d{3}\b)|(?<![\da-f-])[a-f-]*\d[\da-f-]*/gi
 const HASHED_MESSAGE_LENGTH = 200
 
 /**
@@ -33,11 +33,11 @@ export class QueueHasher {
     return this.#word(type, 0) || 1
   }
 
-  /** Returns 16 bits, which are equal for messages that differ only in numbers and IDs. */
-  errorMessage(message = ''): number {
+  /** Returns 32 bits, which are equal for errors of one type whose messages differ only in numbers and IDs. */
+  errorMessage(type = '', message = ''): number {
     // The second cut comes last, so that the length of an ID does not move it.
-    const text = message.slice(0, 2 * HASHED_MESSAGE_LENGTH).replace(NUMBER_OR_ID, '')
-    return this.#word(text.slice(0, HASHED_MESSAGE_LENGTH), 0) & 0xffff
+    const text = message.slice(0, 2 * HASHED_MESSAGE_LENGTH).replace(NUMBER_OR_ID, '$1')
+    return this.#word(`${type}\0${text.slice(0, HASHED_MESSAGE_LENGTH)}`, 0) >>> 0
   }
 
   #word(text: string, index: number): number {

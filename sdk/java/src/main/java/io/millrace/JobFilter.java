@@ -51,6 +51,11 @@ public final class JobFilter extends Fields<JobFilter> {
     return with("error_type", type);
   }
 
+  /** Selects jobs whose last error has this fingerprint, from {@code millrace job errors}. */
+  public JobFilter errorFingerprint(String fingerprint) {
+    return with("error_fingerprint", fingerprint);
+  }
+
   /** Selects jobs that were enqueued at or after this time. */
   public JobFilter since(Instant time) {
     return with("since", time);

@@ -211,6 +211,7 @@ class OpenApiTest {
                 .deduplicationId("a")
                 .search("a")
                 .errorType("a")
+                .errorFingerprint("5f3a9c01")
                 .since(Instant.EPOCH)
                 .until(Instant.EPOCH)
                 .dryRun(),
