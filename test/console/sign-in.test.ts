@@ -17,6 +17,28 @@ async function openAs(user: string, httpUrl: string, path = 'locks'): Promise<Co
   return ui
 }
 
+test('the overview warns of failed logins on all brokers and listeners, if the user may see that', async () => {
+  const settings = { 'connection.failed.authentication.delay.ms': '0' }
+  const api = await AdminApi.start({ brokerCount: 2, isSecured: true, services: BUILT_IN_SERVICES, settings })
+  onTestFinished(() => api.stop())
+  const headers = { authorization: `Basic ${btoa('admin:wrong')}` }
+  const warnings = async () => (await api.call('GET', '/v1/cluster/health')).body['findings']
+  for (let count = 0; count < 10; count++)
+    await fetch(`${api.brokers[count % 2]!.httpUrl}/v1/topics`, { headers })
+  expect(await warnings()).not.toContainEqual(expect.objectContaining({ kind: 'logins-failing' }))
+  await expect(
+    api.kafka('mallory').then((cluster) => cluster.sendToNode(1, 'Metadata', { topics: [] })),
+  ).rejects.toThrow()
+  const ui = await openAs('admin', api.httpUrl, '')
+  await ui.see(/^1\d failed logins in the last 15 minutes/)
+  await ui.audit('overview-failed-logins')
+  await ui.click('View failed logins')
+  await ui.see('denied', ui.page.getByRole('table'))
+  const other = await openAs('alice', api.httpUrl, '')
+  await other.see('only the resources that you may access')
+  expect(await other.page.getByText('failed logins').count()).toBe(0)
+})
+
 describe('one secured broker', () => {
   let api: AdminApi
   let proxy: Awaited<ReturnType<typeof startProxy>>

@@ -90,6 +90,10 @@ export const WRITTEN_SCENARIOS: Readonly<Record<string, readonly Samples[]>> = {
     ...grows('millrace_connections_rejected_total', 5),
     { millrace_connections_rejected_total: '_x30 700x30' },
   ],
+  LoginsFailing: [
+    ...grows('millrace_logins_total{result="rejected"}'),
+    { 'millrace_logins_total{result="rejected"}': '_x30 50x30' },
+  ],
   InternalErrors: happensOnce('millrace_internal_errors_total'),
   StorageErrors: happensOnce('millrace_request_errors_total{api="Produce",error="KAFKA_STORAGE_ERROR"}'),
   ClusterFenced: stays('millrace_cluster_fenced'),

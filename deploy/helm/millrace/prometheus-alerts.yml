@@ -347,6 +347,17 @@ groups:
         annotations:
           summary: "Broker {{ $labels.instance }} is rejecting connections ({{ $labels.reason }})"
           description: "To find a client that leaks connections, run `ss -tn` on the broker's host, and count the connections of each address. Restart that client, and set max.connections.per.ip. If all connections are needed, raise the limit that was reached (for file descriptors, ulimit -n)."
+      - alert: MillraceLoginsFailing
+        expr: |
+          sum by (job) (
+            (last_over_time(millrace_logins_total{result="rejected"}[1m])
+              unless last_over_time(millrace_logins_total{result="rejected"}[1h] offset 15m))
+            or increase(millrace_logins_total{result="rejected"}[15m])
+          ) > 10
+        labels: { severity: warning }
+        annotations:
+          summary: "More than 10 logins failed in the last 15 minutes"
+          description: "A client has an old credential, or is guessing passwords. To find its address, run `millrace audit --denied`."
       - alert: MillraceInternalErrors
         expr: |
           increase(millrace_internal_errors_total[10m]) > 0

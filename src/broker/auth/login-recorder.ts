@@ -1,4 +1,6 @@
+import { setNewest, sumBy } from '../../base/collections.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
+import { FAILED_LOGIN_MINUTES } from '../../model/broker/health-report.ts'
 import { ANONYMOUS, type Caller } from '../../model/security/access-control.ts'
 import type { AccessCounters } from '../../security/audit/access-counters.ts'
 import type { AuditActor } from '../../security/audit/audit-event.ts'
@@ -18,6 +20,8 @@ export class LoginRecorder {
   readonly #log: LogThrottle
   readonly #counters: AccessCounters
   readonly #audit: AuditLog | null
+  readonly #failuresByMinute = new Map<number, number>()
+  readonly #minute: () => number
 
   constructor(
     { options, environment, logger }: BrokerSettings,
@@ -29,6 +33,13 @@ export class LoginRecorder {
     this.#log = new LogThrottle(logger, environment)
     this.#counters = counters
     this.#audit = audit
+    this.#minute = () => Math.floor(environment.monotonicMs() / 60_000)
+  }
+
+  /** The number of failed logins in the last `FAILED_LOGIN_MINUTES`, including the current minute. */
+  get recentFailureCount(): number {
+    const expired = this.#minute() - FAILED_LOGIN_MINUTES
+    return sumBy([...this.#failuresByMinute], ([minute, count]) => (minute > expired ? count : 0))
   }
 
   recordSuccess(client: AuditActor, mechanism: string): void {
@@ -65,6 +76,13 @@ export class LoginRecorder {
 
   #recordFailure(client: AuditActor, mechanism: string, reason?: string): number {
     this.#counters.countLogin(mechanism, false)
+    const minute = this.#minute()
+    setNewest(
+      this.#failuresByMinute,
+      minute,
+      (this.#failuresByMinute.get(minute) ?? 0) + 1,
+      FAILED_LOGIN_MINUTES,
+    )
     this.#audit?.recordDeduplicated(client, {
       event: 'login',
       allowed: false,

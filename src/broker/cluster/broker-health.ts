@@ -42,6 +42,7 @@ interface BrokerHealthDependencies extends Omit<ClusterContext, 'peers' | 'logge
   readonly heldPartitions: () => readonly Partition[]
   readonly links: { healthProblems(): Promise<HealthProblem[]> }
   readonly archive: { readonly loaded: { readonly problem: string | null } | null }
+  readonly security: { readonly logins: { readonly recentFailureCount: number } }
   readonly secretsKey: { readonly problem: string | null }
 }
 
@@ -125,6 +126,7 @@ export class BrokerHealth {
     return {
       isController,
       problems,
+      failedLoginCount: this.#dependencies.security.logins.recentFailureCount,
       outboxes: await this.#outboxes(isOutboxVisible, REPORT_BYTES_MAX - jsonBytes(problems)),
     }
   }

@@ -1,8 +1,13 @@
 import { filterInBackground, scanInBackground } from '../../base/background-scan.ts'
-import { countBy, groupBy } from '../../base/collections.ts'
+import { countBy, groupBy, sumBy } from '../../base/collections.ts'
 import { withTimeout } from '../../base/timing.ts'
 import type { BrokerState } from '../../model/broker/broker-state.ts'
-import { HEALTH_CONFIG, type HealthProblem, type HealthReport } from '../../model/broker/health-report.ts'
+import {
+  FAILED_LOGIN_MINUTES,
+  HEALTH_CONFIG,
+  type HealthProblem,
+  type HealthReport,
+} from '../../model/broker/health-report.ts'
 import type { OutboxJson } from '../../model/broker/outbox-health.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { ClientError, ignoreClientError } from '../client-error.ts'
@@ -15,6 +20,9 @@ import { visibleBrokerStates } from './broker-state-admin.ts'
 import { type BrokerDescription, describeBrokers } from './cluster-admin.ts'
 import { describeConfigs } from './config-admin.ts'
 import { describeFeatures, type FeatureDescription } from './feature-admin.ts'
+
+/** More failed logins than this cause a warning. The alert `MillraceLoginsFailing` has the same threshold. */
+const FAILED_LOGINS_MAX = 10
 
 /** A log directory that cannot accept records, because its disk is full or has failed. */
 interface UnwritableDisk {
@@ -138,11 +146,22 @@ export async function checkClusterHealth(
     problems: responding.flatMap((brokerId, index) =>
       (reports[index]?.problems ?? []).map((problem) => ({ brokerId, ...problem })),
     ),
-    ...checkOutboxes(reports),
+    ...checkWarnings(reports),
     reassigning: reassignments.map(toTopicPartition),
     unfinalizedFeatures: features.filter((feature) => feature.brokers.some(({ max }) => max > feature.level)),
     brokerStates: [...brokerStates].map(([brokerId, state]) => ({ brokerId, state })),
   }
+}
+
+/** Adds the warning about failed logins to the result of `checkOutboxes`. */
+function checkWarnings(reports: readonly (Partial<HealthReport> | null)[]) {
+  const { outboxes, warnings } = checkOutboxes(reports)
+  const count = sumBy(reports, (report) => report?.failedLoginCount ?? 0)
+  const message = `${count} failed logins in the last ${FAILED_LOGIN_MINUTES} minutes`
+  const nextStep =
+    "A client has an old credential, or is guessing passwords. To find its address, run 'millrace audit --denied'."
+  const logins = count > FAILED_LOGINS_MAX ? [{ kind: 'logins-failing', message, nextStep }] : []
+  return { outboxes, warnings: [...logins, ...warnings] }
 }
 
 /** Takes the outboxes from the report of the broker that leads the relay service. */

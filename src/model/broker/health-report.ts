@@ -7,6 +7,9 @@ import type { OutboxJson } from './outbox-health.ts'
 
 export const HEALTH_CONFIG = 'millrace.health'
 
+/** The period for which a health report counts failed logins. */
+export const FAILED_LOGIN_MINUTES = 15
+
 /** Something that makes the cluster unhealthy. */
 export interface HealthProblem {
   /** A stable name for scripts, such as `replica-behind`. */
@@ -22,6 +25,8 @@ export interface HealthReport {
    */
   readonly isController: boolean
   readonly problems: readonly HealthProblem[]
+  /** The failed logins on all listeners of this broker in the last `FAILED_LOGIN_MINUTES`. */
+  readonly failedLoginCount: number
   /**
    * The outboxes that the client may describe, and the number of others. Absent if the cluster has never had an outbox.
    * Null unless this broker leads the relay service and could read them. If not all fit into the report,

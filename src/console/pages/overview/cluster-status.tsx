@@ -1,5 +1,6 @@
 import type { ClusterHealth, ClusterRates } from '../../../../sdk/javascript/src/client.ts'
 import { formatBytes, formatCount, formatNumber, ifKnown } from '../../lib/format.ts'
+import { useAllowed } from '../../lib/permissions.ts'
 import { href } from '../../lib/router.ts'
 import { Card } from '../../ui/layout.tsx'
 import { Notice } from '../../ui/status.tsx'
@@ -37,6 +38,8 @@ export function Health({ health }: { readonly health: ClusterHealth }) {
               <a class="button" href={href(['outboxes'])}>
                 View outboxes
               </a>
+            ) : kind === 'logins-failing' ? (
+              <FailedLoginsLink />
             ) : (
               <ClusterLink broker={broker} />
             )
@@ -50,6 +53,15 @@ export function Health({ health }: { readonly health: ClusterHealth }) {
       )}
     </>
   )
+}
+
+function FailedLoginsLink() {
+  const url = href(['access'], { tab: 'audit-log', event: 'login', allowed: 'false' })
+  return useAllowed(['read', 'topic', '__audit']) ? (
+    <a class="button" href={url}>
+      View failed logins
+    </a>
+  ) : null
 }
 
 function ClusterLink({ broker }: { readonly broker: number | null }) {
