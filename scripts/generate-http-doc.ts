@@ -1,5 +1,7 @@
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
+import { groupBy } from '../src/base/collections.ts'
 import type { ProblemKind } from '../src/endpoint/http-problem.ts'
+import { IDEMPOTENCY_PROBLEMS } from '../src/endpoint/idempotency-problems.ts'
 import { table, writePage } from './doc-page-writer.ts'
 
 /**
@@ -55,9 +57,60 @@ const schemes = Object.entries(document.components.securitySchemes).map(([name, 
   `\`${name[0]!.toUpperCase()}${name.slice(1)}\``,
   description,
 ])
-const problems = [...document['x-problem-types']]
-  .sort((one, other) => one.status - other.status)
-  .map(({ name, status, title }) => [`\`${name}\``, String(status), title])
+
+/** The guide that explains the problem types of a source file. The first pattern that matches its path applies. */
+const GUIDES: readonly (readonly [RegExp, string])[] = [
+  [/^extensions\/jobs/, '[jobs](../guides/jobs.md)'],
+  [/^extensions\/counters/, '[counters](../guides/counters.md)'],
+  [/^extensions\/keyspace/, '[Redis clients](../guides/redis-clients.md)'],
+  [/^extensions\/locks/, '[locks](../guides/locks.md)'],
+  [/^extensions\/rate-limiter/, '[rate limiting](../guides/rate-limiting.md)'],
+  [/^extensions\/scheduler/, '[schedules](../guides/scheduling.md)'],
+  [/^extensions\/webhooks/, '[webhooks](../guides/webhooks.md)'],
+  [/^broker\/relay/, '[the outbox relay](../guides/outbox-relay.md)'],
+  [/^security\/acl/, '[access control](../operations/access-control.md)'],
+  [/^security/, '[authentication](../operations/authentication.md)'],
+  [/fencing|service-topic-authorizer/, '[fencing](../guides/fencing.md)'],
+  [/link-route/, '[links](../operations/links.md)'],
+]
+
+/** Returns the problem types that are passed to `defineProblems`. Services load lazily, so this reads their source. */
+function serviceProblems() {
+  const paths = readdirSync('src', { recursive: true, encoding: 'utf8' }).filter((path) =>
+    /(?<!\.test)\.ts$/.test(path),
+  )
+  return paths.sort().flatMap((path) => {
+    const entries = /defineProblems\(\{(.*?)\}\)/s.exec(readFileSync(`src/${path}`, 'utf8'))?.[1] ?? ''
+    const guide = GUIDES.find(([pattern]) => pattern.test(path))?.[1]
+    return Array.from(
+      entries.matchAll(/([a-z-]+)'?: \{\s+status: (\d+),\s+title: (['"])(.+?)\3/g),
+      ([, name, status, , title]) => ({
+        name: name!,
+        status: Number(status),
+        title: guide ? `${title}: see ${guide}` : title!,
+      }),
+    )
+  })
+}
+
+const general = document['x-problem-types']
+const kinds = [
+  ...general,
+  ...serviceProblems().filter(({ name }) => !general.some((kind) => kind.name === name)),
+  ...Object.entries(IDEMPOTENCY_PROBLEMS).map(([code, { status, detail }]) => ({
+    name: `idempotency-key-${code}`,
+    status,
+    title: `${detail[0]!.toUpperCase()}${detail.slice(1)}. See [idempotency keys](../guides/idempotency-keys.md)`,
+  })),
+].sort((one, other) => one.status - other.status)
+const problems = Array.from(
+  groupBy(kinds, ({ name }) => name),
+  ([name, uses]) => [
+    `\`${name}\``,
+    [...new Set(uses.map(({ status }) => status))].join(', '),
+    uses.map(({ title }) => title).join('. '),
+  ],
+)
 
 writePage('docs/reference/http.md', [
   '# HTTP API reference',
@@ -74,7 +127,7 @@ the [HTTP API guide](../guides/http-api.md).`,
   `These paths never require credentials: ${publicPaths.join(', ')}.`,
   '## Problem types',
   `Errors use the [RFC 9457](https://www.rfc-editor.org/rfc/rfc9457) format. The \`type\` field is
-\`urn:millrace:problem:\` followed by a name. The table lists the general types. Services add their own, such as
-\`lock-held\`. See also the types for [idempotency keys](../guides/idempotency-keys.md) and [fencing](../guides/fencing.md).`,
-  table(['Name', 'Status', 'Title'], problems),
+\`urn:millrace:problem:\` followed by a name. The \`detail\` field describes your case. For the types that start with
+\`too-many-\`, see the [limits](limits.md).`,
+  table(['Name', 'Status', 'Meaning'], problems),
 ])

@@ -11,7 +11,7 @@ export function githubMarkdown(md) {
     const source = SOURCES.get(state.env.relativePath)
     if (!source) return
     for (const { children } of state.tokens) if (children) rewriteLinks(children, source)
-    if (source.startsWith('docs/reference/')) addRowAnchors(state.tokens)
+    if (source.startsWith('docs/reference/')) addRowAnchors(state.tokens, /(alerts|http)\.md$/.test(source))
     if (/reference\/(configuration|metrics)\.md$/.test(source)) labelCells(state.tokens)
     groupTabs(state)
   })
@@ -66,11 +66,12 @@ function rewriteLinks(tokens, from) {
   }
 }
 
-/** Gives an anchor to each table row that defines a config, metric or route, so that a search can lead to it. */
-function addRowAnchors(tokens) {
+/** Gives an anchor to each table row that defines a config, metric, route, problem type or alert, so that a search can lead to it. */
+function addRowAnchors(tokens, hasPlainNames) {
+  const pattern = hasPlainNames ? /^`([^`]+)`$/ : /^`(\w[^`]*[._/][^`]*)`$/
   const ids = new Set()
   for (const [index, token] of tokens.entries()) {
-    const name = token.type === 'tr_open' && /^`(\w[^`]*[._/][^`]*)`$/.exec(tokens[index + 2].content)?.[1]
+    const name = token.type === 'tr_open' && pattern.exec(tokens[index + 2].content)?.[1]
     if (!name) continue
     let id = `row-${name.replace(/\W+/g, '-').toLowerCase()}`
     while (ids.has(id)) id += '-1'
