@@ -461,6 +461,8 @@ export type BulkJobAction = {
   "search"?: string
   /** Select only jobs whose last attempt had an error of this class. */
   "errorType"?: string
+  /** Select only jobs whose last error has this `fingerprint` from `job-errors`. */
+  "errorFingerprint"?: string
   /** Select only jobs that were enqueued at or after this RFC 3339 timestamp. */
   "since"?: string
   /** Select only jobs that were enqueued before this RFC 3339 timestamp. */
@@ -1882,6 +1884,8 @@ export interface Operations {
       "search"?: string
       /** Select only jobs whose last attempt had an error of this class. */
       "errorType"?: string
+      /** Select only jobs whose last error has this `fingerprint` from `job-errors`. */
+      "errorFingerprint"?: string
       /** Select only jobs that were enqueued at or after this RFC 3339 timestamp. */
       "since"?: string
       /** Select only jobs that were enqueued before this RFC 3339 timestamp. */

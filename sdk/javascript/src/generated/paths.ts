@@ -3689,7 +3689,7 @@ export type EnqueuedJobs = {
   "jobs": (EnqueuedJob)[]
 }
 
-/** The failed jobs whose error messages start alike, apart from numbers and hexadecimal IDs. */
+/** The failed jobs whose error messages start alike, apart from hexadecimal IDs and numbers other than status codes. */
 export type JobErrorMessage = {
   /** The error message of the job that failed last, which is `job_id`. */
   "error": string
@@ -3697,6 +3697,8 @@ export type JobErrorMessage = {
   "count": number
   /** The ID of the job. Treat it as an opaque string. */
   "job_id": string
+  /** Identifies this class and message within the queue. Pass it as `error_fingerprint`. */
+  "fingerprint": string
 }
 
 /** The failed jobs whose last error has the same class. */
@@ -3705,7 +3707,7 @@ export type JobErrorGroup = {
   "error_type": string
   /** The number of failed jobs. */
   "count": number
-  /** The 3 most frequent messages, the most frequent first. */
+  /** Up to 10 messages, the most frequent first. With many classes, up to 3. */
   "messages": (JobErrorMessage)[]
   /** When the last of these jobs failed, as an RFC 3339 timestamp. */
   "failed_at": string
@@ -3737,6 +3739,8 @@ export type BulkJobAction = {
   "search"?: string
   /** Select only jobs whose last attempt had an error of this class. */
   "error_type"?: string
+  /** Select only jobs whose last error has this `fingerprint` from `job-errors`. */
+  "error_fingerprint"?: string
   /** Select only jobs that were enqueued at or after this RFC 3339 timestamp. */
   "since"?: string
   /** Select only jobs that were enqueued before this RFC 3339 timestamp. */
@@ -8106,6 +8110,8 @@ export interface Paths {
         "search"?: string
         /** Select only jobs whose last attempt had an error of this class. */
         "error_type"?: string
+        /** Select only jobs whose last error has this `fingerprint` from `job-errors`. */
+        "error_fingerprint"?: string
         /** Select only jobs that were enqueued at or after this RFC 3339 timestamp. */
         "since"?: string
         /** Select only jobs that were enqueued before this RFC 3339 timestamp. */
