@@ -19,6 +19,10 @@ function lint(files: Record<string, string> | string, path = 'src/broker/thing.t
 
 const importing = (specifier: string): string => `import { x } from '${specifier}'\nx()\n`
 
+it('does not apply the rules for source code to examples', () => {
+  expect(lint(`${importing('next')}console.log(process.env)\n`, 'examples/nextjs/worker.ts')).toEqual([])
+})
+
 describe('layering', () => {
   it('rejects an import that violates the layering', () => {
     expect(lint(importing('../broker/broker.ts'), 'src/base/thing.ts')).toEqual(['1 layering'])

@@ -21,9 +21,7 @@ import { checkTables } from './tidy/stale-layering-config.ts'
 import { checkExports } from './tidy/unused-exports.ts'
 
 const SKIPPED_FOLDERS = new Set([
-  'node_modules',
   'dist',
-  'docs/site/node_modules',
   'docs/site/dist',
   'sdk/javascript/dist',
   'sdk/java/target',
@@ -34,6 +32,8 @@ const SKIPPED_FOLDERS = new Set([
   'millrace-data',
   'tutorial-data',
 ])
+/** Skipped at any depth. */
+const SKIPPED_FOLDER_NAMES = new Set(['node_modules', '.next'])
 const SKIPPED_FILES = new Set(['package-lock.json', 'LICENSE'])
 const TEXT_FILE = /\.(?:tsx?|md|json|py|sh|xml|yml|yaml|txt|js|mjs)$|(?:^|\/)(?:run|\.gitignore)$/
 
@@ -44,8 +44,9 @@ const TEXT_FILE = /\.(?:tsx?|md|json|py|sh|xml|yml|yaml|txt|js|mjs)$|(?:^|\/)(?:
 export function tidy(files: readonly TextFile[], packages: DeclaredPackages): Finding[] {
   const paths = new Set(files.map((file) => file.path))
   const texts = new Map(files.map((file) => [file.path, file.text]))
+  // An example is an application with its own packages, so the rules for source code do not apply to it.
   const sources = files
-    .filter((file) => /\.tsx?$/.test(file.path))
+    .filter((file) => /\.tsx?$/.test(file.path) && !file.path.startsWith('examples/'))
     .map((file) => parseSource(file.path, file.text))
   const findings = [
     ...checkImports(sources, packages),
@@ -116,7 +117,8 @@ function applySuppressions(findings: readonly Finding[], suppressions: readonly 
 function readFiles(root: string, folder = ''): TextFile[] {
   return readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {
     const path = folder === '' ? entry.name : `${folder}/${entry.name}`
-    if (entry.isDirectory()) return SKIPPED_FOLDERS.has(path) ? [] : readFiles(root, path)
+    if (entry.isDirectory())
+      return SKIPPED_FOLDERS.has(path) || SKIPPED_FOLDER_NAMES.has(entry.name) ? [] : readFiles(root, path)
     if (!entry.isFile() || SKIPPED_FILES.has(path)) return []
     return [{ path, text: TEXT_FILE.test(path) ? readFileSync(join(root, path), 'utf8') : '' }]
   })

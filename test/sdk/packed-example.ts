@@ -5,7 +5,7 @@ import { packageRoot } from '../support/runtime/package-root.ts'
 import { testDirectory } from '../support/runtime/test-directory.ts'
 
 const STEP_MS = 240_000
-/** What running an example in the clone leaves behind. */
+/** The files that remain after running an example in the clone. */
 const LEFTOVERS = ['node_modules', 'package-lock.json', 'dist', '.next']
 
 interface Additions {
