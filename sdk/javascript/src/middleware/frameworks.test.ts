@@ -19,6 +19,7 @@ import {
   NotFoundError,
   QuotaExceededError,
   type RateLimitOptions,
+  withRateLimit,
 } from '../node-client.ts'
 
 let broker: MemoryBroker
@@ -73,6 +74,11 @@ const APPS: Record<string, CreateApp> = {
       .get('/', async () => new Response(await handle()))
       .onError((_, context) => context.text('failed', 500))
     return getRequestListener(app.fetch, { overrideGlobalObjects: false })
+  },
+  async 'Web-standard handlers'(options, handle) {
+    const key = ({ headers }: Request) => headers.get('x-user') ?? '127.0.0.1'
+    const handler = withRateLimit(millrace, { ...options, key }, async () => new Response(await handle()))
+    return getRequestListener((request) => handler(request), { overrideGlobalObjects: false })
   },
 }
 
@@ -149,4 +155,27 @@ describe.each(Object.entries(APPS))('the middleware for %s', (_, createApp) => {
   it('does not fail open on an invalid cost', async () => {
     expect(await (await serve({ cost: () => Number.NaN })).statusOf()).toBe(500)
   })
+})
+
+describe('withRateLimit', () => {
+  const request = new Request('https://example.com/')
+
+  it('passes on all arguments, and adds the headers to an immutable response', async () => {
+    const limit = uniqueName('api')
+    await millrace.limits.set(limit, { limit: 1, window: '1h' })
+    const handler = withRateLimit(millrace, { limit, key: () => 'ann' }, ({ url }, path: string) =>
+      Response.redirect(url + path, 307),
+    )
+    const { status, headers } = await handler(request, 'next')
+    expect([status, headers.get('location')]).toEqual([307, 'https://example.com/next'])
+    expect(headers.get('ratelimit')).toContain(';r=0;')
+  })
+
+  it.each([undefined, () => null])(
+    'rejects a request without a key, which would share a quota',
+    async (key) => {
+      const handler = withRateLimit(millrace, { limit: 'api', key }, () => new Response())
+      await expect(handler(request)).rejects.toThrow('pass the option key')
+    },
+  )
 })

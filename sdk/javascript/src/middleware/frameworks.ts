@@ -98,6 +98,33 @@ export function honoRateLimit<Context extends HonoContext>(
   }
 }
 
+/**
+ * Wraps a handler of Web-standard requests, such as a Next.js route handler. The wrapper sets the RateLimit headers,
+ * and responds with 429 over the limit. A `Request` has no client address, so pass `key` or `descriptor`.
+ */
+export function withRateLimit<WebRequest extends Request, Rest extends unknown[]>(
+  client: Pick<Millrace, 'limits'>,
+  options: RateLimitOptions<WebRequest>,
+  handler: (request: WebRequest, ...rest: Rest) => Response | Promise<Response>,
+) {
+  const limiter = new RequestLimiter(client, options, () => {
+    throw new TypeError('a Request has no client address: pass the option key, and always return a key')
+  })
+  return async (request: WebRequest, ...rest: Rest): Promise<Response> => {
+    const { headers, rejection, release } = await limiter.decide(request)
+    if (rejection !== undefined) return new Response(rejection.body, { status: rejection.status, headers })
+    try {
+      const original = await handler(request, ...rest)
+      // The headers of a redirect or a fetched response are immutable.
+      const response = new Response(original.body, original)
+      for (const name in headers) response.headers.set(name, headers[name]!)
+      return response
+    } finally {
+      release?.()
+    }
+  }
+}
+
 function nodeAddress(request: NodeRequest): string | undefined {
   return request.ip ?? request.socket.remoteAddress
 }
