@@ -79,7 +79,11 @@ export class Endpoint {
   async send(request: WireRequest, timeoutMs: number, isAnonymous = false): Promise<Outcome> {
     const headers = isAnonymous ? request.headers : await this.#headersOf(request)
     const client = this.#idle.pop() ?? (await this.#createClient())
-    const timeOut = () => void client.destroy(new AttemptTimeout('the request to the broker timed out'))
+    const timeOut = () => {
+      void client.destroy(new AttemptTimeout('the request to the broker timed out'))
+      // The network may have dropped all connections, as while a serverless function was frozen. Each would cost a timeout.
+      this.close()
+    }
     const timer = Number.isFinite(timeoutMs) ? this.#time.setTimer(timeoutMs, timeOut) : null
     const unsubscribe = onAbort(request.signals, () => void client.destroy())
     const { method, target, body, sink } = request
