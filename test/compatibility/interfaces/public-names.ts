@@ -84,6 +84,7 @@ const ENTRY_POINTS = {
   millrace: ['src/index.ts'],
   'millrace/consumer': ['src/kafka-client/retries/consumer.ts'],
   'millrace-client': ['node-client', 'client', 'errors'].map((name) => `sdk/javascript/src/${name}.ts`),
+  'millrace-client/nestjs': ['sdk/javascript/src/nestjs.ts'],
 }
 
 async function javascript(): Promise<string[]> {

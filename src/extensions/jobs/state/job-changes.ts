@@ -104,6 +104,10 @@ export class JobChanges {
   finish(job: Job, state: 'completed' | 'failed' | 'cancelled'): void {
     const hasDeadLetter = state === 'failed' && this.queue.stored.settings.dead_letter !== undefined
     this.countOutcome(job, state)
+    // A job that this one was debounced behind must not be retried, even after retention has removed this one.
+    if (state !== 'cancelled' && !job.isScheduled)
+      for (const older of this.withSameHash(job))
+        if (older.number < job.number) this.#jobs.set(older.number, { ...older, isSuperseded: true })
     this.set({ ...job, stage: hasDeadLetter ? 'dead-lettering' : state, atMs: this.wallMs })
   }
 

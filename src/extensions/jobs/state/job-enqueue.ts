@@ -77,7 +77,8 @@ export function enqueueJobs(
     if (job.number !== fresh.number) duplicates.push(index)
     else
       for (const other of holders)
-        if (other !== holder) changes.set({ ...other, hash: null, isSuperseded: debounces })
+        if (other !== holder)
+          changes.set({ ...(changes.get(other.number) ?? other), hash: null, isSuperseded: debounces })
     changes.set(job)
     // A batch stores only a job's last payload. A checkpoint would copy that once for each earlier one.
     const earlier = holder ? added.indexOf(holder) : -1
@@ -169,7 +170,7 @@ function resolveIds(
     const expired = changes.queue.jobs.find(id, true)
     // The next sweep pins the job for its new dependent.
     if (expired?.stage === 'expired-completed' && changes.stageOf(expired.number) === expired.stage)
-      changes.set({ ...expired, stage: 'completed' })
+      changes.set({ ...changes.get(expired.number)!, stage: 'completed' })
     if (changes.find(id) === undefined)
       return `cannot depend on job ${id}: queue ${changes.queue.stored.name} has no such job, or retention has removed it`
     ids.add(id)

@@ -57,7 +57,7 @@ export function scanJobs(
   const next = scanCandidates(queue, query, (job) => {
     const record = job.sequence > 0 ? table.attempts.get(recordKey(job, 1)) : undefined
     if (errorHash !== undefined && record?.errorHash !== errorHash) return ++visitCount < ERROR_LOOKUPS_MAX
-    if (messageHash !== undefined && (record?.messageHash ?? 0) !== messageHash)
+    if (messageHash !== undefined && (!record?.errorHash || record.messageHash !== messageHash))
       return ++visitCount < ERROR_LOOKUPS_MAX
     const found = { job: summarize(queue, job, unhandled), revision: revisionOf(job, wallMs) }
     if (values === undefined) return jobs.push(found) < limit

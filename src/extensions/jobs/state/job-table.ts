@@ -1,4 +1,4 @@
-import { addTo, getOrCreate, isSameList } from '../../../base/collections.ts'
+import { addTo, getOrCreate, isSameList, sumBy } from '../../../base/collections.ts'
 import { AttemptIndex } from './attempt-index.ts'
 import { DEPENDENCY_BYTES, DependencyIndex } from './dependencies/dependency-index.ts'
 import { JOB_STATES, type JobScan, type JobState } from './job-commands.ts'
@@ -96,6 +96,11 @@ export class JobTable {
   readonly busySchedules = new Map<number, number>()
   #rowBytes = 0
   #payloadBytes = 0
+
+  /** The number of rows, including those that clients do not see. */
+  get size(): number {
+    return sumBy(this.#counts, (count) => count)
+  }
 
   get memoryBytes(): number {
     return (

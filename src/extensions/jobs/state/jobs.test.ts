@@ -308,6 +308,12 @@ describe('a queue', () => {
     expect(sizes.filter((size) => size > 500)).toEqual([1_000, 1_000])
   })
 
+  it('selects no job without an error by a fingerprint', () => {
+    enqueue({}, {})
+    report('complete', take({ countMax: 1 }))
+    expect(scan({ messageHash: 0 }).jobs).toEqual([])
+  })
+
   it('keeps failed jobs while completed jobs exceed the retention', () => {
     put({ retention_jobs: 2 })
     const [failed, oldest, , newest] = enqueue(...many(4))
@@ -377,6 +383,57 @@ describe('a queue', () => {
         expect(enqueue(...many(20))).toHaveLength(20)
         report('complete', take())
       }
+    })
+
+    it("leaves most of the free space to its owner's other queues, and keeps the newest outcomes", () => {
+      startQueue(limitedMemory(100_000_000, 50, 50))
+      put({ retention_jobs: 0 })
+      put({}, 'other')
+      const batch = many(100, { payload: '1'.repeat(4_000) })
+      for (let round = 0; round < 50; round++) {
+        const ids = enqueue(...batch)
+        report('complete', take())
+        expect(awaited(ids[0]).state).toBe('completed')
+      }
+      for (let round = 0; round < 50; round++)
+        expect(fixture.execute({ ...enqueueCommand(...batch), queue: 'other' }).kind).toBe('enqueued')
+    })
+
+    it('keeps none for longer if the clock steps back while it is busy', () => {
+      fixture.wallMs += 100 * MINUTE
+      const ids = enqueue(...many(1_000))
+      report('complete', take())
+      enqueue({})
+      const running = take()
+      fixture.wallMs -= 100 * MINUTE
+      report('complete', running)
+      for (let round = 0; round < 5; round++) {
+        enqueue({})
+        report('complete', take())
+        fixture.pass(5_000)
+      }
+      expect(ids.filter((id) => awaited(id).state === 'completed')).toEqual([])
+    })
+
+    it('rejects the retry of a job whose debounced successor has completed', () => {
+      put({ retention_jobs: 0 })
+      const [outdated] = enqueue({ deduplicationId: 'd', debounces: true })
+      const running = take()
+      enqueue({ deduplicationId: 'd', debounces: true })
+      report('fail', running, { isRetryable: false })
+      report('complete', take())
+      expect(change('retry', outdated)).toMatchObject({ reason: 'job-state-conflict' })
+    })
+
+    it.each([
+      (dependsOn: string[]) => enqueue({ deduplicationId: 'd', dependsOn }),
+      (dependsOn: string[]) => enqueue({ dependsOn }, { deduplicationId: 'd', debounces: true }),
+    ])('accepts a dependency whose deduplication ID passes to a job of the same batch (%#)', (add) => {
+      put({ retention_jobs: 0, deduplication_window_ms: 1_000 })
+      const [first] = enqueue({ deduplicationId: 'd' })
+      report('complete', take())
+      fixture.pass(2_000)
+      expect(show(add([first!])[0]).state).toBe('waiting')
     })
 
     it('accepts a dependency that has just completed, and keeps its result for the dependent', () => {

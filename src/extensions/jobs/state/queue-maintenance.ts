@@ -1,4 +1,4 @@
-import { getOrCreate } from '../../../base/collections.ts'
+import { getOrCreate, sumBy } from '../../../base/collections.ts'
 import { NO_CHANGE, type ServiceContext } from '../../../state-machine/service/service-machine.ts'
 import { END_OF_ITERATION } from '../../../state-machine/state-machine.ts'
 import { ClockJumpDetector } from '../../../state-machine/timers/clock-jump-detector.ts'
@@ -30,6 +30,8 @@ const RETAINED_STAGES = (['completed', 'failed', 'cancelled'] as const).map(
 )
 /** How long after its end an expired job stays readable. Clients that wait for a job poll at least once per second. */
 const OUTCOME_GRACE_MS = 10_000
+/** The part of a queue's free memory and disk space that its expired jobs may use. */
+const EXPIRED_SHARE_MAX = 0.1
 /** Expired jobs must leave space for this much of new jobs, which is more than a few requests can add. */
 const HEADROOM_BYTES = 4 * 1024 * 1024
 
@@ -111,12 +113,13 @@ export class QueueMaintenance {
       resolveDependencies(changes)
       yield changes.toDecision()
     }
-    const { changed, waitMs } = planSweep(this.#queues, queue, context)
+    const { changed, waitMs } = planSweep(queue, needsSpace(this.#queues, queue), context)
     if (changed.length > 0) yield { events: jobEvents(queue, changed) }
     const expired = rates.group_rate_limit?.expire(context.wallMs)
     if (expired?.change)
       yield { events: [{ kind: 'rate-usage', queue: name, scope: 'group_rate_limit', ...expired.change }] }
-    let delayMs = jobs.dependencies.hasWork ? 0 : Math.min(waitMs, expired?.waitMs ?? waitMs)
+    const hasWork = jobs.dependencies.hasWork || needsSpace(this.#queues, queue)
+    let delayMs = hasWork ? 0 : Math.min(waitMs, expired?.waitMs ?? waitMs)
     if (jobs.count('dead-lettering') > 0) {
       timers.deadLetterTimerId ??= this.#wallTimers.add(0, name)
       delayMs = Math.min(delayMs, BLOCKED_RETRY_MS)
@@ -175,12 +178,10 @@ export class QueueMaintenance {
 
 /** Returns the next jobs whose delay or retention has ended, and the time until there are more. */
 function planSweep(
-  store: QueueStore,
-  queue: Queue,
+  { jobs, stored: { settings } }: Queue,
+  mustEvict: boolean,
   context: ServiceContext,
 ): { changed: Job[]; waitMs: number } {
-  const { jobs, stored } = queue
-  const { settings } = stored
   const { wallMs } = context
   // Unlike the wall clock, this time does not jump forward if one broker's clock is wrong.
   const expiryMs = context.expiryMs?.() ?? wallMs
@@ -193,49 +194,57 @@ function planSweep(
       if (leftMs > 0) waitMs = Math.min(waitMs, leftMs)
       return leftMs <= 0
     })
-  let hasSpace: boolean | undefined
   /** Returns for how long a job that is past its retention stays readable. */
-  const graceMsOf = ({ atMs }: Job): number => {
-    if (atMs + OUTCOME_GRACE_MS <= wallMs || atMs > wallMs + CLOCK_SKEW_MS_MAX) return 0
-    hasSpace ??=
-      store.memoryOf(stored).fits(Math.min(jobs.memoryBytes, HEADROOM_BYTES)) &&
-      store.diskOf(stored).fits(Math.min(jobs.diskBytes, HEADROOM_BYTES))
-    return hasSpace ? atMs + OUTCOME_GRACE_MS - wallMs : 0
-  }
-  /** Returns what is left of a job that is past its retention, and schedules the sweep that removes the rest. */
-  const expire = (job: Job, expired: Job['stage']): Job => {
+  const graceMsOf = ({ atMs }: Job) =>
+    atMs > wallMs + CLOCK_SKEW_MS_MAX ? 0 : atMs + OUTCOME_GRACE_MS - wallMs
+  /** Returns a job without its stored values. Only a deduplication ID keeps its row. */
+  const remove = (job: Job): Job => {
     const holdsId = holdsDeduplicationId(job, settings, wallMs)
-    const graceMs = graceMsOf(job)
-    if (graceMs > 0 || holdsId) waitMs = Math.min(waitMs, graceMs || windowEndMs(job, settings) - wallMs)
-    if (graceMs > 0) return { ...job, stage: expired, hash: holdsId || job.isScheduled ? job.hash : null }
+    if (holdsId) waitMs = Math.min(waitMs, windowEndMs(job, settings) - wallMs)
     return { ...job, stage: holdsId ? 'tombstone' : 'removed', payloadBytes: 0 }
   }
   for (const job of overdue('delayed', ({ atMs }) => atMs - wallMs)) changed.push(availableIn(job, 0, wallMs))
   for (const [stage, expired] of RETAINED_STAGES) {
+    for (const job of overdue(expired, (each) => (mustEvict ? 0 : graceMsOf(each)))) changed.push(remove(job))
     const { retentionMs, countMax } = retentionOf(settings, stage)
     let surplus = jobs.count(stage) - countMax
     // After the clock has stepped back, older jobs sort last. They must not displace the newest results.
     if (surplus > 0) surplus -= Math.min(countMax, jobs.countEndedAfter(stage, wallMs))
-    for (const job of overdue(stage, ({ atMs }) => (surplus-- > 0 ? 0 : atMs + retentionMs - expiryMs)))
-      changed.push(
-        jobs.dependencies.hasDependents(job.number)
-          ? { ...job, stage: `pinned-${stage}` }
-          : expire(job, expired),
-      )
-    for (const job of overdue(expired, graceMsOf)) changed.push(expire(job, expired))
+    for (const job of overdue(stage, ({ atMs }) => (surplus-- > 0 ? 0 : atMs + retentionMs - expiryMs))) {
+      if (jobs.dependencies.hasDependents(job.number)) changed.push({ ...job, stage: `pinned-${stage}` })
+      else if (graceMsOf(job) <= 0) changed.push(remove(job))
+      else {
+        const keepsHash = job.isScheduled || holdsDeduplicationId(job, settings, wallMs)
+        changed.push({ ...job, stage: expired, hash: keepsHash ? job.hash : null })
+        waitMs = Math.min(waitMs, graceMsOf(job))
+      }
+    }
   }
   for (const job of overdue('tombstone', (tombstone) => windowEndMs(tombstone, settings) - wallMs))
     changed.push({ ...job, stage: 'removed' })
   return { changed, waitMs: changed.length === STEP_JOBS_MAX ? 0 : waitMs }
 }
 
+/** Returns whether a queue's oldest expired jobs must make way for new jobs, of this queue or of another. */
+function needsSpace(store: QueueStore, { jobs, stored }: Queue): boolean {
+  const expiredCount = sumBy(RETAINED_STAGES, ([, expired]) => jobs.count(expired))
+  if (expiredCount === 0) return false
+  const factor = expiredCount / jobs.size / EXPIRED_SHARE_MAX
+  const neededBytes = (usedBytes: number) => Math.max(usedBytes * factor, Math.min(usedBytes, HEADROOM_BYTES))
+  return (
+    !store.memoryOf(stored).fits(neededBytes(jobs.memoryBytes)) ||
+    !store.diskOf(stored).fits(neededBytes(jobs.diskBytes))
+  )
+}
+
 /**
  * Returns a job whose wait and deduplication window start now, if they start in the future, or else null. An
- * end time stays: if this clock is the wrong one, retention would remove the job once the clock is corrected.
+ * end time stays: if this clock is the wrong one, retention would remove the job once the clock is corrected. An
+ * expired job has nothing left to lose.
  */
 function clampTimes(job: Job, wallMs: number): Job | null {
   const { delayMs, enqueuedMs, atMs } = job
-  const atMsMax = isFinished(job) ? atMs : wallMs + delayMs
+  const atMsMax = job.stage.startsWith('expired-') ? wallMs : isFinished(job) ? atMs : wallMs + delayMs
   const aheadMs = Math.max(enqueuedMs - wallMs, atMs - atMsMax)
   if (aheadMs <= CLOCK_SKEW_MS_MAX) return null
   return { ...job, enqueuedMs: Math.min(enqueuedMs, wallMs), atMs: Math.min(atMs, atMsMax) }
