@@ -453,6 +453,7 @@ export const EDGES: readonly Edge[] = [
     ],
     modules: ['node:util'],
   },
+  { files: ['sdk/javascript/src/nestjs.ts'], modules: ['node:events'] },
   { files: ['sdk/javascript/src/middleware/request-limiter.ts'], modules: ['node:crypto'] },
   {
     files: [

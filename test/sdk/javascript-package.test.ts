@@ -84,6 +84,7 @@ it('recognizes the errors of a second, minified copy', async () => {
     for (const name of names)
       for (const other of names)
         assert.equal(create(copy[name]) instanceof sdk[other], sdk[other].prototype.isPrototypeOf(create(sdk[name])))
+    for (const name of names) assert.deepEqual([sdk[name].name, copy[name].name], [name, name])
     class CardStolen extends copy.NonRetryableError {}
     for (const value of [new copy.NonRetryableError(), null, 'text']) assert(!(value instanceof CardStolen))
 
@@ -207,6 +208,9 @@ it('has complete types for ES modules and CommonJS', async () => {
     shop.jobs.waitFor('orders', '1').then(({ payload, result }) => [payload.at, result] satisfies (string | null)[])
     // @ts-expect-error: a Date becomes a string
     new Millrace().jobs.worker('any', (job: RunningJob<Order>) => job.payload.at.getTime())
+    type Sum = number | ['+', Sum, Sum]
+    type Either = { at: Date; sum?: never } | { at?: never; sum: Sum }
+    const read = ({ payload: { at, sum } }: RunningJob<Either>) => [at, sum] satisfies [string?, Sum?]
     shop.jobs.deleteMany('orders', { state: 'failed', until: new Date() })
     MillraceModule.forRoot({ queues: { orders: { retentionJobs: 0 } } })
     new Millrace().limits.check('login').then(({ allowed }) => allowed satisfies boolean)

@@ -10,15 +10,28 @@ import { eventually } from './scenarios/scenario.ts'
 
 const read = (path: string) => readFileSync(join(packageRoot, 'examples/nestjs', path), 'utf8')
 
-/** Adds a job that is still running at SIGTERM, and a database in the same module that closes on shutdown. */
+/**
+ * Adds a job that is still running at SIGTERM, a database in the same module that closes on shutdown, and a global module
+ * that uses the client first and last.
+ */
 const ADDITIONS = {
   'src/app.module.ts': read('src/app.module.ts')
     .replace('providers: [', 'providers: [Database, SlowProcessor, ')
+    .replace('imports: [', 'imports: [EarlyModule, ')
     .replace('queues: {', 'queues: { slow: {},')
-    .replace('\n\n@Module', "\nimport { Database, SlowProcessor } from './slow.js'\n\n@Module"),
+    .replace('\n\n@Module', "\nimport { Database, EarlyModule, SlowProcessor } from './slow.js'\n\n@Module"),
   'src/slow.ts': `import { once } from 'node:events'
-    import { Injectable } from '@nestjs/common'
+    import { Global, Injectable, Module } from '@nestjs/common'
+    import { Millrace } from 'millrace-client'
     import { Process, Processor } from 'millrace-client/nestjs'
+
+    @Global()
+    @Module({})
+    export class EarlyModule {
+      constructor(private readonly millrace: Millrace) {}
+      onModuleInit = () => this.millrace.queues.get('slow')
+      onApplicationShutdown = this.onModuleInit
+    }
 
     @Injectable()
     export class Database {

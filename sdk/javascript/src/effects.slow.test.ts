@@ -42,7 +42,7 @@ const WRONG_ARGUMENTS: Record<string, unknown[][]> = {
         { priority: 10 },
         { priority: '1' },
         { delayMs: '1' },
-        { delayMs: 0.5 },
+        { delayMs: Number.POSITIVE_INFINITY },
         { delayMs: Number.NaN },
         { runAt: new Date(Number.NaN) },
         { runAt: 1_800_000_000_000 },

@@ -290,6 +290,9 @@ describe('jobs', () => {
     null,
     ['id'],
     { name: undefined },
+    { name: () => 'welcome' },
+    Object.create({ state: 'failed' }),
+    new Date(),
     { state: 'failed', until: undefined },
     { until: new Date(Number.NaN) },
   ])('deletes no job if the filter is %o', async (filter) => {
@@ -529,6 +532,14 @@ describe('mistakes in the application', () => {
     ],
     ['fixed_window also accepts', ({ queues }) => queues.set('a', { rateLimit: { limit: 1, window: '' } })],
     ['deadLetter of queue rate_limit', ({ queues }) => queues.set('rate_limit', { deadLetter: 'missing' })],
+    [
+      'has both runAt and delayMs',
+      ({ jobs }) => jobs.enqueue('a', 'delay_ms', { runAt: new Date(), delayMs: 1 }),
+    ],
+    [
+      'match.max_jobs must',
+      ({ limits }) => limits.set('a', { limit: 1, window: '1s', match: { max_jobs: 1 as never } }),
+    ],
     ['ttlMs must', ({ locks }) => locks.acquire('a', { ttlMs: 1 })],
   ])("names the caller's option in the error '%s'", async (text, call) => {
     await expect(call(connect())).rejects.toThrow(text)

@@ -55,7 +55,11 @@ it('creates queues, injects the client, and runs a processor once although it ha
       if (payload === 'bad') throw new NonRetryableError('no address')
       return [payload, signal.aborted, this.millrace instanceof Millrace]
     }
-    onOutcome({ payload }: RunningJob, outcome: string, error?: Error) {
+    async around(_: RunningJob, run: () => Promise<unknown>) {
+      this.outcomes.push(await run())
+    }
+    async onOutcome({ payload }: RunningJob, outcome: string, error?: Error) {
+      await client.queues.get('mail')
       this.outcomes.push([payload, outcome, error?.message])
     }
   }
@@ -64,7 +68,14 @@ it('creates queues, injects the client, and runs a processor once although it ha
   const worker = vi.spyOn(Object.getPrototypeOf(client.jobs), 'worker')
   onTestFinished(() => worker.mockRestore())
   const everything = { provide: 'proxy', useValue: new Proxy({}, { has: () => true }) }
-  const feature = moduleOf({ providers: [Mail, { provide: 'alias', useExisting: Mail }, everything] })
+  const feature = moduleOf({
+    providers: [
+      Mail,
+      { provide: 'alias', useExisting: Mail },
+      { provide: 'same', inject: [Mail], useFactory: (mail) => mail },
+      everything,
+    ],
+  })
   const app = await start({ queues: { mail: { concurrency: 7 } } }, { imports: [feature] })
 
   expect(await client.queues.get('mail')).toMatchObject({ concurrency: 7 })
@@ -72,6 +83,7 @@ it('creates queues, injects the client, and runs a processor once although it ha
   expect((await outcomeOf('mail', 'bad')).state).toBe('failed')
   await app.close()
   expect(app.get(Mail).outcomes).toEqual([
+    ['ann', false, true],
     ['ann', 'completed', undefined],
     ['bad', 'failed', 'no address'],
   ])
@@ -94,8 +106,18 @@ it('selects a method by job name, on a new instance for each job if the processo
   Inject(REQUEST)(Accounts, undefined, 0)
   for (const name of ['open', 'close']) Process(name)(Accounts.prototype, name)
   Processor('accounts')(Accounts)
-  await start({ queues: { accounts: {} } }, { providers: [Accounts] })
+  class Other extends Accounts {
+    override open() {
+      return 'other'
+    }
+  }
+  Processor('other')(Other)
+  const imports = [Accounts, Other].map((useClass) =>
+    moduleOf({ providers: [{ provide: 'processor', useClass }] }),
+  )
+  await start({ queues: { accounts: {}, other: {} } }, { imports })
 
+  expect((await outcomeOf('other', 'ann', 'open')).result).toBe('other')
   expect((await outcomeOf('accounts', 'ann', 'open')).result).toBe('opened ann')
   expect((await outcomeOf('accounts', 'bob', 'close')).result).toBe('closed bob')
 })
@@ -133,19 +155,38 @@ it('runs jobs only between the last bootstrap hook and the first destroy hook', 
   await expect(app.get(Millrace).queues.get('exports')).rejects.toThrow('the client was closed')
 })
 
-it('rejects a processor that has no handler, or two kinds of handler', async () => {
-  class Empty {}
-  class Both {
+it('starts no worker if a processor or the module is set up wrongly', async () => {
+  class Valid {
     process() {}
+  }
+  class Empty {}
+  class Both extends Valid {
     open() {}
   }
-  Process('open')(Both.prototype, 'open')
-  for (const processor of [Empty, Both]) {
-    Processor('any')(processor)
-    await expect(start({}, { providers: [processor] })).rejects.toThrow(
-      `the processor ${processor.name} needs either`,
-    )
+  class Scoped extends Valid {
+    onError() {}
   }
+  class Plain {}
+  for (const { prototype } of [Both, Plain]) Process('open')(prototype, 'open')
+  for (const processor of [Valid, Empty]) Processor('any')(processor)
+  Inject(REQUEST)(Scoped, undefined, 0)
+  const worker = vi.spyOn(Object.getPrototypeOf(client.jobs), 'worker')
+  onTestFinished(() => worker.mockRestore())
+  for (const [processor, problem] of [
+    [Empty, 'needs either'],
+    [Both, 'needs either'],
+    [Scoped, 'exists only during a job'],
+    [Plain, 'has @Process methods, but no'],
+  ] as const)
+    await expect(start({}, { providers: [Valid, processor] })).rejects.toThrow(`${processor.name} ${problem}`)
+  await expect(start({}, { imports: [MillraceModule.forRoot()], providers: [Valid] })).rejects.toThrow(
+    'imported twice',
+  )
+  await expect(start({ queues: { bad: { concurrency: 0 } } }, {})).rejects.toThrow(
+    'queue bad: concurrency must',
+  )
+  expect(() => Process('open')(Both.prototype, 'process')).toThrow('two methods')
+  expect(worker).not.toHaveBeenCalled()
 })
 
 it('has the files of the example in its guide', () => {

@@ -1,11 +1,12 @@
 // biome-ignore-all lint/complexity/noStaticOnlyClass: NestJS identifies a module by its class
 /** The entry point `millrace-client/nestjs`. See docs/guides/nestjs.md. */
+import { once } from 'node:events'
 import type { DynamicModule, FactoryProvider } from '@nestjs/common'
 // tidy: allow package: an optional peer dependency of the SDK's package, for this entry point only
 import { ContextIdFactory, ModuleRef, ModulesContainer } from '@nestjs/core'
 import {
-  type JobHandler,
   Millrace,
+  MillraceError,
   type MillraceOptions,
   type Worker,
   type WorkerOptions,
@@ -37,15 +38,18 @@ type Instance = Record<string | symbol, ((...parameters: unknown[]) => unknown) 
 type Module = NonNullable<ReturnType<ModulesContainer['get']>>
 type Provider = NonNullable<ReturnType<Module['providers']['get']>>
 
+const DEFAULT_STOP_TIMEOUT_MS = 30_000
 const OPTIONS = Symbol.for('millrace-client.nestjs.options')
 const WORKER = Symbol.for('millrace-client.nestjs.worker')
 const METHODS = Symbol.for('millrace-client.nestjs.methods')
 
 /**
  * Runs a worker for a provider. Its method `process(job, signal)` handles all jobs of the queue, unless it has
- * `@Process` methods instead. The worker also calls the methods `onOutcome` and `onError`, if they exist.
+ * `@Process` methods instead. The worker also calls the methods `around`, `onOutcome` and `onError`, if they exist.
  */
 export function Processor<Payload = unknown>(queue: string, options: WorkerOptions<Payload> = {}) {
+  if (typeof queue !== 'string')
+    throw new TypeError("@Processor needs the name of a queue, such as @Processor('mail')")
   return (target: { readonly prototype: object }): void => {
     Object.defineProperty(target.prototype, WORKER, { value: { queue, options } })
   }
@@ -56,7 +60,11 @@ export function Process(name: string) {
   if (typeof name !== 'string')
     throw new TypeError("@Process needs a job name: to handle all jobs, name the method 'process' instead")
   return (prototype: object, method: string | symbol): void => {
-    const value = { ...(prototype as Decorated)[METHODS], [name]: method }
+    const [own, inherited] = [prototype, Object.getPrototypeOf(prototype)].map(
+      (each: Decorated) => each[METHODS],
+    )
+    if (own?.[name] !== inherited?.[name]) throw new TypeError(`two methods have @Process('${name}')`)
+    const value = { ...own, [name]: method }
     Object.defineProperty(prototype, METHODS, { value, configurable: true })
   }
 }
@@ -74,7 +82,7 @@ export class MillraceModule {
   } {
     const workers = {
       module: WorkersModule,
-      providers: [construct(Workers, Millrace, OPTIONS, ModulesContainer, ModuleRef)],
+      providers: [construct(Workers, Millrace, OPTIONS, ModulesContainer)],
     }
     const definition = {
       module: MillraceModule,
@@ -114,8 +122,10 @@ class ClientLifecycle {
   }
 
   async onModuleInit(): Promise<void> {
-    const queues = Object.entries(this.#options.queues ?? {})
-    await Promise.all(queues.map(([name, settings]) => this.#client.queues.set(name, settings)))
+    for (const [name, settings] of Object.entries(this.#options.queues ?? {}))
+      await this.#client.queues.set(name, settings).catch((error: Error) => {
+        throw new MillraceError(`cannot save queue ${name}: ${error.message}`, { cause: error })
+      })
   }
 
   onApplicationShutdown(): Promise<void> {
@@ -130,68 +140,98 @@ class Workers {
   readonly #client: Millrace
   readonly #options: MillraceModuleOptions
   readonly #modules: ModulesContainer
-  readonly #moduleRef: ModuleRef
   readonly #workers: Worker[] = []
+  /** The unfinished calls of `onOutcome`, for which a worker does not wait. */
+  readonly #outcomes = new Set<Promise<unknown>>()
 
-  constructor(
-    client: Millrace,
-    options: MillraceModuleOptions,
-    modules: ModulesContainer,
-    moduleRef: ModuleRef,
-  ) {
+  constructor(client: Millrace, options: MillraceModuleOptions, modules: ModulesContainer) {
     this.#client = client
     this.#options = options
     this.#modules = modules
-    this.#moduleRef = moduleRef
+    const [root, second] = [...modules.values()].filter(({ metatype }) => metatype === MillraceModule)
+    if (second !== undefined)
+      throw new TypeError(
+        'MillraceModule was imported twice: import it only in the root module, with all queues',
+      )
     // NestJS starts the modules that are farthest from the root first, and destroys them last. It has no option for that order.
+    root!.distance = Number.POSITIVE_INFINITY
     for (const module of modules.values()) if (module.metatype === WorkersModule) module.distance = -1
   }
 
   onApplicationBootstrap(): void {
+    // A mistake in one processor must not leave the others running. An instance can have several tokens.
+    const processors = new Map<unknown, ReturnType<typeof bindProcessor>>()
     for (const module of this.#modules.values())
       for (const provider of module.providers.values())
-        if (!provider.isAlias && isProcessor(provider.instance)) this.#workers.push(this.#start(provider))
+        if (!provider.isAlias && isDecorated(provider.instance))
+          processors.set(provider.instance, bindProcessor(module, provider))
+    for (const { queue, handlers, options } of processors.values()) {
+      const onOutcome = options.onOutcome && this.#tracked(options.onOutcome)
+      this.#workers.push(this.#client.jobs.worker(queue, handlers, { ...options, onOutcome }))
+    }
   }
 
   async onModuleDestroy(): Promise<void> {
-    await Promise.all(this.#workers.map((worker) => worker.stop({ timeoutMs: this.#options.stopTimeoutMs })))
+    const { stopTimeoutMs: timeoutMs = DEFAULT_STOP_TIMEOUT_MS } = this.#options
+    const deadline = AbortSignal.timeout(timeoutMs)
+    await Promise.all(this.#workers.map((worker) => worker.stop({ timeoutMs })))
+    if (!deadline.aborted) await Promise.race([Promise.allSettled(this.#outcomes), once(deadline, 'abort')])
   }
 
-  #start(provider: Provider): Worker {
-    const instance = provider.instance as Instance & Decorated
-    const { queue, options } = instance[WORKER]!
-    const methods = Object.entries(instance[METHODS] ?? {})
-    if (
-      methods.length > 0 ===
-      (instance['process'] !== undefined && !methods.some(([, key]) => key === 'process'))
-    )
-      throw new TypeError(
-        `the processor ${provider.name} needs either a method named process, or @Process methods`,
+  #tracked<Values extends unknown[]>(callback: (...values: Values) => unknown) {
+    return (...values: Values) => {
+      const call: Promise<unknown> = Promise.resolve(callback(...values)).finally(() =>
+        this.#outcomes.delete(call),
       )
-    const isSingleton = provider.isDependencyTreeStatic() && !provider.isTransient
-    const bind =
-      (method: string | symbol) =>
-      async (...parameters: unknown[]) =>
-        (isSingleton ? instance : await this.#resolve(provider, parameters[0]))[method]!(...parameters)
-    const handlers: JobHandler | Record<string, JobHandler> =
-      methods.length === 0
-        ? bind('process')
-        : Object.fromEntries(methods.map(([name, key]) => [name, bind(key)]))
-    const callbacks = ['onOutcome', 'onError']
-      .filter((name) => instance[name])
-      .map((name) => [name, bind(name)])
-    return this.#client.jobs.worker(queue, handlers, { ...options, ...Object.fromEntries(callbacks) })
-  }
-
-  /** Creates an instance of a request-scoped processor. Its providers can inject the job as `REQUEST`. */
-  #resolve({ token }: Provider, job: unknown): Promise<Instance> {
-    const contextId = ContextIdFactory.create()
-    this.#moduleRef.registerRequestByContextId(job, contextId)
-    return this.#moduleRef.resolve(token as symbol, contextId, { strict: false })
+      this.#outcomes.add(call)
+      return call
+    }
   }
 }
 
 /** Reads only the prototype, because a provider can be a proxy that has every property. */
-function isProcessor(instance: unknown): boolean {
-  return WORKER in Object(Object.getPrototypeOf(Object(instance)))
+function isDecorated(instance: unknown): boolean {
+  const prototype = Object(Object.getPrototypeOf(Object(instance)))
+  return WORKER in prototype || METHODS in prototype
+}
+
+/**
+ * Returns the arguments of a processor's worker.
+ * @throws TypeError if the class's decorators and methods do not fit together
+ */
+function bindProcessor(module: Module, provider: Provider) {
+  const instance = provider.instance as Instance & Decorated
+  const fail = (problem: string): never => {
+    throw new TypeError(`the processor ${instance.constructor.name} ${problem}`)
+  }
+  const { queue, options } = instance[WORKER] ?? fail('has @Process methods, but no @Processor')
+  const methods = Object.entries(instance[METHODS] ?? {})
+  const handlesAll = instance['process'] !== undefined && !methods.some(([, key]) => key === 'process')
+  if (handlesAll === methods.length > 0)
+    fail('needs either a method named process, or @Process methods, and not both')
+  const isSingleton = provider.isDependencyTreeStatic() && !provider.isTransient
+  if (!isSingleton && instance['onError'])
+    fail('exists only during a job, so pass onError to @Processor instead')
+  const bind =
+    (method: string | symbol) =>
+    async (...values: unknown[]) =>
+      (isSingleton ? instance : await resolveFor(values[0], module, provider))[method]!(...values)
+  const callbacks = ['around', 'onOutcome', 'onError']
+    .filter((name) => instance[name])
+    .map((name) => [name, bind(name)])
+  return {
+    queue,
+    handlers: handlesAll
+      ? bind('process')
+      : Object.fromEntries(methods.map(([name, key]) => [name, bind(key)])),
+    options: { ...options, ...Object.fromEntries(callbacks) } as WorkerOptions,
+  }
+}
+
+/** Creates an instance of a request-scoped processor. Its providers can inject the job as `REQUEST`. */
+function resolveFor(job: unknown, module: Module, { token }: Provider): Promise<Instance> {
+  const moduleRef = module.getProviderByKey<ModuleRef>(ModuleRef).instance
+  const contextId = ContextIdFactory.create()
+  moduleRef.registerRequestByContextId(job, contextId)
+  return moduleRef.resolve(token as symbol, contextId)
 }

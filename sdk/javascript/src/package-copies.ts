@@ -15,14 +15,14 @@ export function shared<Value>(name: string, initial: Value): Value {
 
 /**
  * Sets the `name` of a class of errors, and makes `instanceof` accept the errors of the same class in other copies of
- * the package. The name is explicit, because minifiers rename classes. An application's subclass is not affected.
+ * the package. The name is explicit, because bundlers rename classes. An application's subclass is not affected.
  */
 export function nameError(errorClass: { readonly prototype: Error }, name: string): void {
   Object.defineProperties(errorClass.prototype, {
     name: { value: name, writable: true, configurable: true },
     [ERROR_NAME]: { value: name },
   })
-  Object.defineProperty(errorClass, Symbol.hasInstance, { value: isInstance })
+  Object.defineProperties(errorClass, { name: { value: name }, [Symbol.hasInstance]: { value: isInstance } })
 }
 
 function isInstance(this: { readonly prototype: Error }, value: unknown): boolean {

@@ -4,6 +4,7 @@ import { fail, gate, type Scenario, succeeds } from './systems.ts'
 
 const HOUR_MS = 3_600_000
 const ONCE = { retry: { attempts: 1 } }
+const FLOW = [{ payload: 'child' }, { payload: 'parent', dependsOn: ['#0'] }]
 /** More jobs than one step of a bulk action handles. */
 const BULK = Array.from({ length: 600 }, (_, index) => index)
 
@@ -28,6 +29,24 @@ export const MANAGEMENT_SCENARIOS: Record<string, Scenario> = {
     same: { data: 7 },
     differs: { unknown: [undefined, 'NotFoundError'] },
   },
+  '`job.returnvalue`, `failedReason`': {
+    async bullmq({ queue, add, work, end }) {
+      work(async ({ data }) => data || fail())
+      const added = [await add(7), await add(0)]
+      await Promise.all(added.map(end))
+      const [good, bad] = await Promise.all(added.map(({ id }) => queue.getJob(id!)))
+      return { result: good!.returnvalue, error: bad!.failedReason }
+    },
+    async millrace({ name, jobs, add, work }) {
+      work(({ payload }) => payload || fail())
+      const [good, bad] = await Promise.all(
+        [7, 0].map(async (payload) => jobs.waitFor(name, (await add(payload, ONCE)).id)),
+      )
+      return { result: good!.result, error: bad!.error }
+    },
+    same: { result: 7 },
+    differs: { error: ['no paper', 'Error: no paper'] },
+  },
   '`queue.getJobs`, `getJobCounts`': {
     async bullmq({ name: queueName, queue, flows, add, work }) {
       const { handler, started } = gate()
@@ -44,7 +63,7 @@ export const MANAGEMENT_SCENARIOS: Record<string, Scenario> = {
     },
     async millrace({ name, jobs, add, work, counts: countsOf }) {
       const { handler, started } = gate()
-      await jobs.enqueueMany(name, [{ payload: 'child' }, { payload: 'parent', dependsOn: ['#0'] }])
+      await jobs.enqueueMany(name, FLOW)
       work(handler)
       await started
       for (const payload of [1, 2]) await add(payload)
@@ -83,45 +102,57 @@ export const MANAGEMENT_SCENARIOS: Record<string, Scenario> = {
     same: { isTaken: false, result: 'done' },
   },
   '`job.promote`, `remove`': {
-    async bullmq({ add, work, count }) {
+    async bullmq({ name: queueName, flows, add, work, count }) {
       const { handler, started } = gate()
       const [promoted, removed] = [await add(1, { delay: HOUR_MS }), await add(2, { delay: HOUR_MS })]
       work(handler)
       await Promise.all([promoted.promote(), removed.remove(), started])
-      return { delayed: await count('delayed'), removesRunning: await succeeds(promoted.remove()) }
+      const flow = () => flows.add({ name: 'parent', queueName, children: [{ name: 'child', queueName }] })
+      const [first, second] = [await flow(), await flow()]
+      await Promise.all([first.children![0]!.job.remove(), second.job.remove()])
+      return {
+        delayed: await count('delayed'),
+        parent: await first.job.getState(),
+        child: await second.children![0]!.job.getState(),
+        removesRunning: await succeeds(promoted.remove()),
+      }
     },
     async millrace({ name, jobs, add, work, counts }) {
       const { handler, started } = gate()
       const [promoted, removed] = [await add(1, { delayMs: HOUR_MS }), await add(2, { delayMs: HOUR_MS })]
       work(handler)
       await Promise.all([jobs.promote(name, promoted.id), jobs.delete(name, removed.id), started])
+      const [first, second] = [await jobs.enqueueMany(name, FLOW), await jobs.enqueueMany(name, FLOW)]
+      await Promise.all([jobs.delete(name, first[0]!.id), jobs.delete(name, second[1]!.id)])
       return {
         delayed: (await counts()).delayed,
+        parent: (await jobs.waitFor(name, first[1]!.id)).state,
+        child: (await jobs.get(name, second[0]!.id)).state,
         removesRunning: await succeeds(jobs.delete(name, promoted.id)),
       }
     },
     same: { delayed: 0 },
-    differs: { removesRunning: [false, true] },
+    differs: { parent: ['waiting', 'failed'], child: ['unknown', 'waiting'], removesRunning: [false, true] },
   },
   '`job.retry`': {
     async bullmq({ add, work, end, count }) {
       let starts = 0
-      work(async () => ++starts && fail())
-      const job = await add(1, { attempts: 3 })
-      await end(job)
+      work(async ({ data }) => data || (++starts && fail()))
+      const [job, completed] = [await add(0, { attempts: 3 }), await add(1)]
+      await Promise.all([end(job), end(completed)])
       await job.retry()
       await eventually(async () => expect(await count('failed')).toBe(1))
-      return { starts }
+      return { starts, retriesCompleted: await succeeds(completed.retry('completed')) }
     },
     async millrace({ name, jobs, add, work, end }) {
       let starts = 0
-      work(() => ++starts && fail())
-      const job = await add(1, { retry: { attempts: 3, delayMs: 0 } })
-      await end(job)
+      work(({ payload }) => payload || (++starts && fail()))
+      const [job, completed] = [await add(0, { retry: { attempts: 3, delayMs: 0 } }), await add(1)]
+      await Promise.all([end(job), end(completed)])
       await end(await jobs.retry(name, job.id))
-      return { starts }
+      return { starts, retriesCompleted: await succeeds(jobs.retry(name, completed.id)) }
     },
-    differs: { starts: [4, 6] },
+    differs: { starts: [4, 6], retriesCompleted: [true, false] },
   },
   '`queue.retryJobs`, `promoteJobs`': {
     async bullmq({ queue, work, count }) {
@@ -178,14 +209,16 @@ export const MANAGEMENT_SCENARIOS: Record<string, Scenario> = {
     differs: { endedLate: [true, false] },
   },
   '`queue.drain`': {
-    async bullmq({ queue, add, work, count }) {
+    async bullmq({ name: queueName, flows, queue, add, work, count }) {
       const { handler, started } = gate()
       await queue.addBulk(BULK.map((data) => ({ name: 'job', data, opts: { priority: data % 2 } })))
       await add(0, { delay: HOUR_MS })
       work(handler)
       await started
+      const { job } = await flows.add({ name: 'parent', queueName, children: [{ name: 'child', queueName }] })
       await queue.drain()
       return {
+        parent: await job.getState(),
         waiting: await count('waiting', 'prioritized'),
         running: await count('active'),
         delayed: await count('delayed'),
@@ -200,11 +233,13 @@ export const MANAGEMENT_SCENARIOS: Record<string, Scenario> = {
       await add(0, { delayMs: HOUR_MS })
       work(handler)
       await started
+      const [, parent] = await jobs.enqueueMany(name, FLOW)
       await jobs.deleteMany(name, { state: 'waiting' })
       const { waiting, running, delayed } = await counts()
-      return { waiting, running, delayed }
+      return { parent: (await jobs.waitFor(name, parent!.id)).state, waiting, running, delayed }
     },
     same: { waiting: 0, running: 1, delayed: 1 },
+    differs: { parent: ['unknown', 'failed'] },
   },
   '`queue.obliterate`': {
     async bullmq({ queue, add, work }) {
@@ -213,25 +248,33 @@ export const MANAGEMENT_SCENARIOS: Record<string, Scenario> = {
       for (const data of [1, 2]) await add(data)
       work(handler)
       await started
+      await queue.pause()
       const whileRunning = await succeeds(queue.obliterate())
       await queue.obliterate({ force: true })
       return {
         whileRunning,
         left: (await queue.getJobs()).length,
+        isPaused: await queue.isPaused(),
         hasSchedule: (await queue.getJobSchedulersCount()) > 0,
       }
     },
-    async millrace({ name, jobs, schedules, add, work, counts }) {
+    async millrace({ name, queues, jobs, schedules, add, work, counts }) {
       const { handler, started } = gate()
       await schedules.set(name, { pattern: '0 0 29 2 *', target: { queue: name } })
       for (const payload of [1, 2]) await add(payload)
       work(handler)
       await started
+      await queues.pause(name)
       const whileRunning = await succeeds(jobs.deleteMany(name, {}))
       const left = Math.max(...Object.values(await counts()))
-      return { whileRunning, left, hasSchedule: await succeeds(schedules.get(name)) }
+      return {
+        whileRunning,
+        left,
+        isPaused: (await queues.get(name)).status.paused,
+        hasSchedule: await succeeds(schedules.get(name)),
+      }
     },
     same: { left: 0 },
-    differs: { whileRunning: [false, true], hasSchedule: [false, true] },
+    differs: { whileRunning: [false, true], isPaused: [false, true], hasSchedule: [false, true] },
   },
 }

@@ -67,26 +67,40 @@ function retention(state: 'completed' | 'failed'): Scenario {
 /** The rows about queues and new jobs, by their first cell. */
 export const QUEUE_SCENARIOS: Record<string, Scenario> = {
   '`new Queue`': {
-    bullmq: async ({ add }) => ({ acceptsFirstJob: await succeeds(add(1)) }),
-    millrace: async ({ name, jobs }) => ({ acceptsFirstJob: await succeeds(jobs.enqueue(`${name}-new`, 1)) }),
-    differs: { acceptsFirstJob: [true, false] },
+    async bullmq({ name, flows, add }) {
+      const acceptsSpaces = await succeeds(flows.add({ name: 'job', queueName: `${name} mail` }))
+      return { acceptsFirstJob: await succeeds(add(1)), acceptsSpaces }
+    },
+    async millrace({ name, queues, jobs }) {
+      const acceptsSpaces = await succeeds(queues.set(`${name} mail`))
+      return { acceptsFirstJob: await succeeds(jobs.enqueue(`${name}-new`, 1)), acceptsSpaces }
+    },
+    differs: { acceptsFirstJob: [true, false], acceptsSpaces: [true, false] },
   },
   '`attempts`': {
     async bullmq({ add, work, end }) {
       const starts = [0, 0]
       work(async ({ data }) => ++starts[data]! && fail())
       await Promise.all([end(await add(0, { attempts: 5 })), end(await add(1))])
-      return { given: starts[0], byDefault: starts[1] }
+      return {
+        given: starts[0],
+        byDefault: starts[1],
+        many: await succeeds(add(1, { attempts: 101, delay: HOUR_MS })),
+      }
     },
     async millrace({ set, add, work, end }) {
       const starts = [0, 0]
       await set({ retry: { delayMs: 0 } })
       work(({ payload }) => ++starts[Number(payload)]! && fail())
       await Promise.all([end(await add(0, { retry: { attempts: 5 } })), end(await add(1))])
-      return { given: starts[0], byDefault: starts[1] }
+      return {
+        given: starts[0],
+        byDefault: starts[1],
+        many: await succeeds(add(1, { retry: { attempts: 101 } })),
+      }
     },
     same: { given: 5 },
-    differs: { byDefault: [1, 3] },
+    differs: { byDefault: [1, 3], many: [true, false] },
   },
   '`backoff`': {
     async bullmq({ queue, add, work, end }) {
@@ -295,7 +309,10 @@ export const QUEUE_SCENARIOS: Record<string, Scenario> = {
       const idle = () => eventually(async () => expect(await count('waiting', 'active')).toBe(0))
       for (const data of ['new', 'bad', 'after']) await idle().then(() => add(data, options))
       await idle()
-      return { found, ran: ran.slice(0, 3), afterFailure: ran[3] }
+      const isSharedByNames = await queue
+        .add('other', 1, { ...options, delay: HOUR_MS })
+        .then(async () => (await count('delayed')) === 0)
+      return { found, ran: ran.slice(0, 3), afterFailure: ran[3], isSharedByNames }
     },
     async millrace({ name, jobs, set, add, work, counts }) {
       const ran: unknown[] = []
@@ -308,10 +325,12 @@ export const QUEUE_SCENARIOS: Record<string, Scenario> = {
         eventually(async () => expect(await counts()).toMatchObject({ waiting: 0, running: 0 }))
       for (const payload of ['new', 'bad', 'after']) await idle().then(() => add(payload, options))
       await idle()
-      return { found, ran: ran.slice(0, 3), afterFailure: ran[3] }
+      await add(1, { ...options, delayMs: HOUR_MS })
+      const { duplicate: isSharedByNames } = await add(1, { ...options, name: 'other', delayMs: HOUR_MS })
+      return { found, ran: ran.slice(0, 3), afterFailure: ran[3], isSharedByNames }
     },
     same: { found: 'old', ran: ['old', 'new', 'bad'] },
-    differs: { afterFailure: [undefined, 'after'] },
+    differs: { afterFailure: [undefined, 'after'], isSharedByNames: [true, false] },
   },
   '`deduplication: { id }`': {
     async bullmq({ queue, add, work, end }) {
@@ -321,7 +340,11 @@ export const QUEUE_SCENARIOS: Record<string, Scenario> = {
       work(async ({ data }) => failIf(data))
       const results = [await end(second)]
       for (const data of ['bad', 'new']) results.push(await end(await add(data, options)))
-      return { results, isSharedByNames }
+      return {
+        results,
+        isSharedByNames,
+        long: await succeeds(add(1, { deduplication: { id: 'x'.repeat(201) } })),
+      }
     },
     async millrace({ set, add, work, end }) {
       const options = { deduplicationId: 'customer-17' }
@@ -331,10 +354,10 @@ export const QUEUE_SCENARIOS: Record<string, Scenario> = {
       work(({ payload }) => failIf(payload))
       const results = [await end(second)]
       for (const payload of ['bad', 'new']) results.push(await end(await add(payload, options)))
-      return { results, isSharedByNames }
+      return { results, isSharedByNames, long: await succeeds(add(1, { deduplicationId: 'x'.repeat(201) })) }
     },
     same: { results: ['old', 'no paper', 'new'] },
-    differs: { isSharedByNames: [true, false] },
+    differs: { isSharedByNames: [true, false], long: [true, false] },
   },
   '`deduplication: { ttl }`': {
     async bullmq({ add, work, end }) {
@@ -343,9 +366,12 @@ export const QUEUE_SCENARIOS: Record<string, Scenario> = {
       const first = await addWith('long', HOUR_MS)
       await end(first)
       const outlivesJob = (await addWith('long', HOUR_MS)).id === first.id
+      const plain = await add(1, { deduplication: { id: 'plain' } })
+      await end(plain)
+      const holdsOtherIds = (await add(1, { deduplication: { id: 'plain' } })).id === plain.id
       const [unfinished, finished] = [await addWith('a', 1, HOUR_MS), await addWith('b', 1)]
       await eventually(async () => expect((await addWith('b', 1)).id).not.toBe(finished.id))
-      return { outlivesJob, outlivesWindow: (await addWith('a', 1)).id === unfinished.id }
+      return { outlivesJob, holdsOtherIds, outlivesWindow: (await addWith('a', 1)).id === unfinished.id }
     },
     async millrace({ set, add, work, end }) {
       const addWith = (deduplicationId: string, delayMs = 0) => add(1, { delayMs, deduplicationId })
@@ -353,13 +379,15 @@ export const QUEUE_SCENARIOS: Record<string, Scenario> = {
       work(() => 1)
       await end(await addWith('long'))
       const outlivesJob = (await addWith('long')).duplicate
+      await end(await addWith('plain'))
+      const holdsOtherIds = (await addWith('plain')).duplicate
       await set({ deduplicationWindowMs: 1 })
       const [unfinished, finished] = [await addWith('a', HOUR_MS), await addWith('b')]
       await eventually(async () => expect((await addWith('b')).id).not.toBe(finished.id))
-      return { outlivesJob, outlivesWindow: (await addWith('a')).id === unfinished.id }
+      return { outlivesJob, holdsOtherIds, outlivesWindow: (await addWith('a')).id === unfinished.id }
     },
     same: { outlivesJob: true },
-    differs: { outlivesWindow: [false, true] },
+    differs: { holdsOtherIds: [false, true], outlivesWindow: [false, true] },
   },
   '`deduplication: { replace }`': {
     async bullmq({ queue, add, work, count }) {
@@ -421,7 +449,11 @@ export const QUEUE_SCENARIOS: Record<string, Scenario> = {
     differs: { afterFailure: ['waiting-children', 'failed'], acrossQueues: [true, false] },
   },
   '`queue.upsertJobScheduler`': {
-    async bullmq({ queue, work, count }) {
+    async bullmq({ name, queue, open, work, count }) {
+      const yearly = { pattern: '0 0 29 2 *' }
+      for (const each of [queue, open(`${name}-2`)]) await each.upsertJobScheduler('cleanup', yearly)
+      const isPerQueue = (await queue.getJobSchedulersCount()) === 1
+      const acceptsColon = await succeeds(queue.upsertJobScheduler('report:42', yearly))
       const { next } = await queue
         .upsertJobScheduler('daily', { pattern: '0 9 * * *', tz: 'Asia/Tokyo' })
         .then(async () => (await queue.getJobScheduler('daily'))!)
@@ -434,9 +466,21 @@ export const QUEUE_SCENARIOS: Record<string, Scenario> = {
       const { handler } = gate()
       work(({ name, data }) => seen.add(`${name} ${data}`) && handler(), { concurrency: 2 })
       await eventually(async () => expect(await count('active')).toBe(2))
-      return { hour: new Date(next!).getUTCHours(), seen, runsAtOnce, overlapping: await count('active') }
+      return {
+        hour: new Date(next!).getUTCHours(),
+        seen,
+        isPerQueue,
+        acceptsColon,
+        runsAtOnce,
+        overlapping: await count('active'),
+      }
     },
-    async millrace({ name, schedules, work, counts }) {
+    async millrace({ name, queues, schedules, work, counts }) {
+      const yearly = (queue: string) => ({ pattern: '0 0 29 2 *', target: { queue } })
+      await queues.set(`${name}-2`)
+      for (const queue of [name, `${name}-2`]) await schedules.set(`${name}-cleanup`, yearly(queue))
+      const isPerQueue = (await schedules.get(`${name}-cleanup`)).target.queue === name
+      const acceptsColon = await succeeds(schedules.set('report:42', yearly(name)))
       const target = { queue: name, name: 'tick', payload: 7 }
       const daily = await schedules.set(`${name}-daily`, { pattern: '0 9 * * *', zone: 'Asia/Tokyo', target })
       const rare = await schedules.set(`${name}-rare`, { pattern: '@every 360d', target })
@@ -450,9 +494,42 @@ export const QUEUE_SCENARIOS: Record<string, Scenario> = {
       await eventually(async () => expect((await schedules.get(name)).state.missed).toBeGreaterThan(0))
       const { running: overlapping } = await counts()
       await schedules.delete(name)
-      return { hour: new Date(daily.state.next!).getUTCHours(), seen, runsAtOnce, overlapping }
+      return {
+        hour: new Date(daily.state.next!).getUTCHours(),
+        seen,
+        isPerQueue,
+        acceptsColon,
+        runsAtOnce,
+        overlapping,
+      }
     },
     same: { hour: 0, seen: new Set(['tick 7']) },
-    differs: { runsAtOnce: [true, false], overlapping: [2, 1] },
+    differs: {
+      isPerQueue: [true, false],
+      acceptsColon: [true, false],
+      runsAtOnce: [true, false],
+      overlapping: [2, 1],
+    },
+  },
+  '`queue.getJobSchedulers`, `removeJobScheduler`': {
+    async bullmq({ name, queue, open }) {
+      for (const each of [queue, open(`${name}-2`)])
+        await each.upsertJobScheduler(each.name, { pattern: '0 0 29 2 *' })
+      const listed = (await queue.getJobSchedulers()).length
+      const remove = () => succeeds(queue.removeJobScheduler(name))
+      return { listed, first: await remove(), again: await remove() }
+    },
+    async millrace({ name, queues, schedules }) {
+      await queues.set(`${name}-2`)
+      for (const queue of [name, `${name}-2`])
+        await schedules.set(`${queue}.leap`, { pattern: '0 0 29 2 *', target: { queue } })
+      let listed = 0
+      for await (const { id } of schedules.list())
+        if ([`${name}.leap`, `${name}-2.leap`].includes(id)) listed++
+      const remove = () => succeeds(schedules.delete(`${name}.leap`))
+      return { listed, first: await remove(), again: await remove() }
+    },
+    same: { first: true },
+    differs: { listed: [1, 2], again: [true, false] },
   },
 }

@@ -24,7 +24,8 @@ export interface Scenario {
 /** Opens a BullMQ queue for one scenario. */
 export async function openBullmq(url: string, name: string, cleanup: Cleanup) {
   const connection = new Redis(url, { maxRetriesPerRequest: null })
-  const queue = new bullmq.Queue(name, { connection })
+  const open = (queueName: string) => new bullmq.Queue(queueName, { connection })
+  const queue = open(name)
   const events = new bullmq.QueueEvents(name, { connection })
   const flows = new bullmq.FlowProducer({ connection })
   const workers: bullmq.Worker[] = []
@@ -41,6 +42,7 @@ export async function openBullmq(url: string, name: string, cleanup: Cleanup) {
   return {
     name,
     queue,
+    open,
     events,
     flows,
     add: (data: unknown, options: bullmq.JobsOptions = {}) => queue.add('job', data, options),

@@ -10,6 +10,7 @@ import { eventually } from '../scenarios/scenario.ts'
 import { fail, gate, type Scenario, succeeds } from './systems.ts'
 
 const HOUR_MS = 3_600_000
+const LONG_LINE = 'x'.repeat(5_000)
 const TWICE = { retry: { attempts: 2, delayMs: 0 } }
 const directory = testDirectory()
 
@@ -116,12 +117,12 @@ export const WORKER_SCENARIOS: Record<string, Scenario> = {
   '`job.updateProgress`, `job.log`': {
     async bullmq({ queue, add, work, end }) {
       work(async (job) => {
-        await Promise.all([job.updateProgress(job.data), job.log('half')])
+        await Promise.all([job.updateProgress(job.data), job.log(LONG_LINE)])
       })
       const progressOf = async (data: unknown) => {
         const job = await add(data)
         await end(job)
-        return [(await queue.getJob(job.id!))!.progress, ...(await queue.getJobLogs(job.id!)).logs]
+        return [(await queue.getJob(job.id!))!.progress, (await queue.getJobLogs(job.id!)).logs.join().length]
       }
       return {
         percent: await progressOf(50),
@@ -131,12 +132,12 @@ export const WORKER_SCENARIOS: Record<string, Scenario> = {
     },
     async millrace({ name, jobs, add, work }) {
       work((job) => {
-        job.log('half')
+        job.log(LONG_LINE)
         job.progress(job.payload as number)
       })
       const progressOf = async (payload: unknown) => {
         const { attempts } = await jobs.waitFor(name, (await add(payload, { retry: { attempts: 1 } })).id)
-        return [attempts[0]!.errorType ?? attempts[0]!.progress, attempts[0]!.log]
+        return [attempts[0]!.errorType ?? attempts[0]!.progress, attempts[0]!.log.length]
       }
       return {
         percent: await progressOf(50),
@@ -144,15 +145,18 @@ export const WORKER_SCENARIOS: Record<string, Scenario> = {
         object: await progressOf({ rows: 5 }),
       }
     },
-    same: { percent: [50, 'half'] },
     differs: {
+      percent: [
+        [50, 5_000],
+        [50, 4_000],
+      ],
       count: [
-        [500, 'half'],
-        [100, 'half'],
+        [500, 5_000],
+        [100, 4_000],
       ],
       object: [
-        [{ rows: 5 }, 'half'],
-        ['TypeError', 'half'],
+        [{ rows: 5 }, 5_000],
+        ['TypeError', 4_000],
       ],
     },
   },
@@ -215,8 +219,12 @@ export const WORKER_SCENARIOS: Record<string, Scenario> = {
       const starts = [0, 0]
       const added = [await add(0), await add(1, { attempts: 2 })]
       const options = { lockDuration: 500, stalledInterval: 200, maxStalledCount: 1, skipLockRenewal: true }
-      work(({ data }) => new Promise(() => starts[data]!++), { ...options, concurrency: 10 })
-      for (const job of added) await eventually(async () => expect(await job.getState()).toBe('failed'))
+      let eventCount = 0
+      work(({ data }) => new Promise(() => starts[data]!++), { ...options, concurrency: 10 }).on(
+        'failed',
+        () => eventCount++,
+      )
+      await eventually(() => expect(eventCount).toBe(added.length))
       return { oneAttempt: starts[0], twoAttempts: starts[1] }
     },
     async millrace({ broker, name, add, counts }) {

@@ -123,7 +123,7 @@ export const WEBHOOK_EVENT_SCENARIOS: Scenarios = {
 
   async 'rejects an invalid event without a request'({ connectViaProxy }) {
     const { client, proxy } = await connectViaProxy()
-    const tenants = ['', '-a', 'a b', 'a\n', 'a'.repeat(201)].map((tenant) => ({ tenant }))
+    const tenants = ['', '.a', 'a b', 'a\n', 'a'.repeat(201)].map((tenant) => ({ tenant }))
     for (const change of [...tenants, { type: '' }, { idempotency_key: '' }])
       await expectError(
         client.call('webhooks.send', { tenant: 'ann', type: 'paid', payload: 1, ...change }),

@@ -350,7 +350,7 @@ export type Job = {
   "stopping": boolean
   /** The job's own timeout per attempt, or null. */
   "timeoutMs": number | null
-  /** The error message of the job's last attempt, or null. */
+  /** The error of the job's last attempt, such as `Error: no paper`, or null. */
   "error": string | null
   /** The class of that error, or null. */
   "errorType": string | null
@@ -1250,7 +1250,7 @@ export type ListedJob = {
   "stopping": boolean
   /** The job's own timeout per attempt, or null. */
   "timeoutMs": number | null
-  /** The error message of the job's last attempt, or null. */
+  /** The error of the job's last attempt, such as `Error: no paper`, or null. */
   "error": string | null
   /** The class of that error, or null. */
   "errorType": string | null

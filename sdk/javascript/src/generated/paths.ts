@@ -3640,7 +3640,7 @@ export type ListedJob = {
   "stopping": boolean
   /** The job's own timeout per attempt, or null. */
   "timeout_ms": number | null
-  /** The error message of the job's last attempt, or null. */
+  /** The error of the job's last attempt, such as `Error: no paper`, or null. */
   "error": string | null
   /** The class of that error, or null. */
   "error_type": string | null
@@ -3811,7 +3811,7 @@ export type Job = {
   "stopping": boolean
   /** The job's own timeout per attempt, or null. */
   "timeout_ms": number | null
-  /** The error message of the job's last attempt, or null. */
+  /** The error of the job's last attempt, such as `Error: no paper`, or null. */
   "error": string | null
   /** The class of that error, or null. */
   "error_type": string | null

@@ -171,11 +171,15 @@ describe('withRateLimit', () => {
     expect(headers.get('ratelimit')).toContain(';r=0;')
   })
 
-  it.each([undefined, () => null])(
-    'rejects a request without a key, which would share a quota',
-    async (key) => {
-      const handler = withRateLimit(millrace, { limit: 'api', key }, () => new Response())
-      await expect(handler(request)).rejects.toThrow('pass the option key')
-    },
-  )
+  it.each([new Response(), undefined])('returns the same %o as its handler', async (response) => {
+    const limit = uniqueName('api')
+    await millrace.limits.set(limit, { limit: 1, window: '1h' })
+    expect(await withRateLimit(millrace, { limit, key: () => 'ann' }, () => response)(request)).toBe(response)
+  })
+
+  it('rejects a request without a key, which would share a quota', async () => {
+    const wrap = (key?: () => null) => withRateLimit(millrace, { limit: 'api', key }, () => new Response())
+    expect(wrap).toThrow('pass the option key')
+    await expect(wrap(() => null)(request)).rejects.toThrow('pass the option key')
+  })
 })

@@ -102,26 +102,43 @@ export function honoRateLimit<Context extends HonoContext>(
  * Wraps a handler of Web-standard requests, such as a Next.js route handler. The wrapper sets the RateLimit headers,
  * and responds with 429 over the limit. A `Request` has no client address, so pass `key` or `descriptor`.
  */
-export function withRateLimit<WebRequest extends Request, Rest extends unknown[]>(
+export function withRateLimit<
+  WebRequest extends Request,
+  Rest extends unknown[],
+  Result extends Response | undefined,
+>(
   client: Pick<Millrace, 'limits'>,
   options: RateLimitOptions<WebRequest>,
-  handler: (request: WebRequest, ...rest: Rest) => Response | Promise<Response>,
+  handler: (request: WebRequest, ...rest: Rest) => Result | Promise<Result>,
 ) {
-  const limiter = new RequestLimiter(client, options, () => {
+  function requireKey(): never {
     throw new TypeError('a Request has no client address: pass the option key, and always return a key')
-  })
-  return async (request: WebRequest, ...rest: Rest): Promise<Response> => {
+  }
+  const limiter = new RequestLimiter(client, options, requireKey)
+  if ((options.key ?? options.descriptor) === undefined) requireKey()
+  return async (request: WebRequest, ...rest: Rest): Promise<Response | Result> => {
     const { headers, rejection, release } = await limiter.decide(request)
     if (rejection !== undefined) return new Response(rejection.body, { status: rejection.status, headers })
     try {
-      const original = await handler(request, ...rest)
-      // The headers of a redirect or a fetched response are immutable.
-      const response = new Response(original.body, original)
-      for (const name in headers) response.headers.set(name, headers[name]!)
-      return response
+      const response = await handler(request, ...rest)
+      // Next.js's proxy can return nothing, to let a request continue.
+      return response && withHeaders(response, headers)
     } finally {
       release?.()
     }
+  }
+}
+
+/** Sets the headers of a response, or of a copy if they are immutable, as those of a redirect are. */
+function withHeaders(response: Response, headers: Readonly<Record<string, string>>): Response {
+  const setIn = (target: Response) => {
+    for (const name in headers) target.headers.set(name, headers[name]!)
+    return target
+  }
+  try {
+    return setIn(response)
+  } catch {
+    return setIn(new Response(response.body, response))
   }
 }
 

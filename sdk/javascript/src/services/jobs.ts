@@ -384,16 +384,21 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
   }
 }
 
-/** A missing filter or an undefined condition would be omitted from the request, which would then select more jobs. */
+/** Rejects a filter of which JSON would lose a part, because the rest would select more jobs. */
 function rejectLooseFilter(filter: JobFilter): void {
-  if (typeof filter !== 'object' || filter === null || Symbol.iterator in filter)
+  // Jest runs tests with its own `Object`, so a plain object is one whose prototype has none.
+  if (
+    typeof filter !== 'object' ||
+    !filter ||
+    Object.getPrototypeOf(Object.getPrototypeOf(filter) ?? Object.prototype)
+  )
     throw new InvalidRequestError(
-      "a bulk action needs a filter, such as { state: 'failed' }, or {} for all jobs",
+      "a bulk action needs a plain object as its filter, such as { state: 'failed' }, or {} for all jobs",
     )
   for (const [name, value] of Object.entries(filter))
-    if (value === undefined && name !== 'dryRun')
+    if (['undefined', 'function', 'symbol'].includes(typeof value) && name !== 'dryRun')
       throw new InvalidRequestError(
-        `the filter's ${name} is undefined: omit it to select jobs with any value`,
+        `the filter's ${name} has the type ${typeof value}: omit it to select jobs with any value`,
       )
 }
 

@@ -53,7 +53,9 @@ export function parseUrls(
 /** Returns `value`, or throws an `InvalidRequestError` if it is not an integer in the range. */
 export function validInteger(name: string, value: number, min: number, max = 0x7fff_ffff): number {
   if (Number.isInteger(value) && value >= min && value <= max) return value
-  throw new InvalidRequestError(`${name} must be an integer from ${min} to ${max}; got ${value}`)
+  throw new InvalidRequestError(
+    `${name} must be an integer from ${min} to ${max}; got ${typeof value === 'string' ? `the string '${value}'` : value}`,
+  )
 }
 
 /** Throws an `InvalidRequestError` for a misspelled option, which would otherwise silently have no effect. */

@@ -60,26 +60,48 @@ let schemaText: string | undefined
 
 /**
  * Rewrites a broker's error text in the names of the client's options, such as `retry.delayMs`. A word stays if
- * it is also a value in the request, such as the name of a queue called `dead_letter`.
+ * the caller has chosen it, as for a queue called `dead_letter`.
  */
-export function inOptionNames(
-  detail: string,
-  { target, body }: Pick<WireRequest, 'target' | 'body'>,
-): string {
+export function inOptionNames(detail: string, request: WireRequest): string {
+  const [, before = '', path, after = detail] =
+    /^(each key of )?the request body at (\S+)(.*)/s.exec(detail) ?? []
   schemaText ??= JSON.stringify([REQUESTS, SCHEMAS])
-  const values = `${target.replace(/[?&]\w+=/g, ' ')} ${body?.replace(/[{,]"\w+":/g, ' ')}`
-  const isField = (word: string) => schemaText!.includes(`"${word}":{`) && !values.includes(word)
-  // A path starts with an index if the client has combined several calls. `for` is the `duration` of `limits.block`.
-  const optionAt = (path: string) =>
-    path
-      .replace(/^\d+\//, '')
-      .replace(/^for$/, 'duration')
-      .replace(/\/(\d+)\b/g, '[$1]')
-      .replaceAll('/', '.')
-  return detail
-    .replace(/^the request body at (\S+)/, (_, path: string) => optionAt(path))
-    .replace(/\b[a-z]+(_[a-z\d]+)+\b/g, (word) => (isField(word) ? camelCase(word) : word))
-    .replaceAll('Idempotency-Key', 'idempotencyKey')
+  const chosen = chosenText(request)
+  const rest = after.replace(/\b[a-z]+(_[a-z\d]+)+\b|Idempotency-Key/g, (word) => {
+    if (chosen.includes(word)) return word
+    if (word === 'Idempotency-Key') return 'idempotencyKey'
+    return schemaText!.includes(`"${word}":{`) ? camelCase(word) : word
+  })
+  return path === undefined ? rest : before + optionAt(path) + rest
+}
+
+/** Converts a path such as `jobs/1/delay_ms`. It starts with an index if the client has combined several calls. */
+function optionAt(path: string): string {
+  // `for` is the `duration` of `limits.block`.
+  const parts = path
+    .replace(/^\d+\//, '')
+    .replace(/^for$/, 'duration')
+    .split('/')
+  const isField = (index: number) => !parts.slice(0, index).some(isUserData)
+  return parts
+    .map((part, index) => (isField(index) ? camelCase(part) : part))
+    .join('.')
+    .replace(/\.(\d+)\b/g, '[$1]')
+}
+
+/** No response has a descriptor, so the generated list lacks it. */
+function isUserData(field: string): boolean {
+  return USER_DATA_FIELDS.has(field) || field === 'descriptor'
+}
+
+/** Returns the names and values of a request that the caller has chosen. No error repeats a payload. */
+function chosenText({ target, body }: WireRequest): string {
+  const texts = [target.replace(/[?&]\w+=/g, ' ')]
+  JSON.stringify(JSON.parse(body ?? 'null'), (name, value) => {
+    if (typeof value !== 'string' && !isUserData(name)) return value
+    if (name !== 'payload') texts.push(JSON.stringify(value))
+  })
+  return texts.join(' ')
 }
 
 /** Returns a copy of a response with its fields in camelCase. */

@@ -175,7 +175,7 @@ export const JOB_SUMMARY_SCHEMA = object('JobSummary', {
 
 const LISTED_FIELDS = {
   ...JOB_FIELDS,
-  error: nullableString("The error message of the job's last attempt, or null."),
+  error: nullableString("The error of the job's last attempt, such as `Error: no paper`, or null."),
   error_type: nullableString('The class of that error, or null.'),
   payload: PAYLOAD,
 } as const
