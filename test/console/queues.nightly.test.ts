@@ -22,10 +22,16 @@ test('creates a queue, follows a job through a failure and a retry, cancels jobs
   await ui.fill({ Name: 'emails', Attempts: '1' })
   await ui.audit('queue-create')
   await ui.submit()
-  await ui.act('Edit', { 'Keep finished jobs for': '2h', 'Rate limit': '100', 'Rate limit window': '1s' })
+  await ui.act('Edit', {
+    'Keep completed jobs for': '2h',
+    'Number of failed jobs to keep': '50',
+    'Rate limit': '100',
+    'Rate limit window': '1s',
+  })
   const settings = {
     retry: { attempts: 1 },
     retention_ms: 7_200_000,
+    failed_retention_jobs: 50,
     rate_limit: { limit: 100, window: '1s' },
   }
   expect((await api.call('GET', '/v1/queues/emails')).body).toMatchObject(settings)
