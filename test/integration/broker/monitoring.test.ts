@@ -56,6 +56,7 @@ const LABEL_VALUES: Readonly<Record<string, readonly string[]>> = {
   queue: ['__other'],
   status: ['active', 'paused', 'disabled'],
   job: ['millrace'],
+  result: ['accepted', 'rejected'],
 }
 
 let broker: MemoryBroker

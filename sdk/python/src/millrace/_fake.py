@@ -15,7 +15,7 @@ from ._request import Policy, error_for
 from ._writes import TOPIC, JsonText, event_record, increment_body, integer, require, text
 from .models import GuardedResult, JobState
 
-_LIMIT_NAME = r"(?!__proto__\Z)[\w-][\w.-]{0,99}", "up to 100 letters, digits, '.', '_' and '-'"
+_LIMIT_NAME = r"(?!__proto)[\w-][\w.-]{0,99}", "up to 100 letters, digits, '.', '_' and '-'"
 _LIMIT_KEY = r".{0,256}", "up to 256 characters"
 
 

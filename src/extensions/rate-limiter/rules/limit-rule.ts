@@ -68,13 +68,13 @@ export const RULE_ENTRIES_MAX = 16
 export const LIMIT_KEY_LENGTH_MAX = 256
 /**
  * Valid names of rate limits and domains. They need no escaping in URL paths or headers. The keys of a
- * descriptor follow the same rule, so `__proto__` is excluded.
+ * descriptor follow the same rule, so `__proto__` is excluded, as is `__proto_`, which msgpackr decodes it to.
  */
-export const LIMIT_NAME_PATTERN = /^(?!__proto__$)[A-Za-z0-9_-][A-Za-z0-9._-]{0,99}$/
+export const LIMIT_NAME_PATTERN = /^(?!__proto)[A-Za-z0-9_-][A-Za-z0-9._-]{0,99}$/
 /** A limit with this name would collide with the route `/v1/limits/watch`. */
 const RESERVED_NAME = 'watch'
 export const LIMIT_NAME_REQUIREMENT =
-  'have 1 to 100 letters, digits, dots, hyphens or underscores, and neither start with a dot nor be __proto__'
+  'have 1 to 100 letters, digits, dots, hyphens or underscores, and not start with a dot or __proto'
 
 export function isLimitName(value: unknown): value is string {
   return typeof value === 'string' && LIMIT_NAME_PATTERN.test(value)
