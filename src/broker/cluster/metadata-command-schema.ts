@@ -43,7 +43,6 @@ const isMirrorSource = objectOf<MirrorSource>({
   topic: isKafkaString,
   topicId: isKafkaString,
   phase: oneOf('mirroring', 'sealing'),
-  upstream: optional(isKafkaString),
 })
 const isFeatureName = boundedString(FEATURE_LENGTH_MAX)
 const isFeatureLevel = integerInRange(0, FEATURE_LEVEL_MAX)

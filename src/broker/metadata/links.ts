@@ -3,13 +3,15 @@ import { tryOrNull } from '../../base/errors.ts'
 import {
   booleanValue,
   boundedString,
+  integerInRange,
   listOf,
   objectOf,
   oneOf,
   optional,
   type PeerSchema,
+  tupleOf,
 } from '../../base/peer-schemas.ts'
-import type { Link, LinkServices } from '../../model/broker/link.ts'
+import type { AcceptedGaps, Link, LinkServices, OffsetRange } from '../../model/broker/link.ts'
 import type { ScopeRule } from '../../model/security/access-control.ts'
 import type { Owner } from '../../model/security/owner.ts'
 import type { MetadataImage } from './metadata-image.ts'
@@ -24,6 +26,8 @@ type Links = Pick<MetadataImage, 'links'>
 const SIZE_MAX = 256 * 1024
 const TEXT = boundedString(SIZE_MAX)
 const TEXTS = listOf(TEXT, SIZE_MAX)
+const OFFSET = integerInRange(0)
+const RANGES = listOf(tupleOf<OffsetRange>(OFFSET, OFFSET), SIZE_MAX)
 // A type or operation from a later release matches no request.
 const RULE = objectOf({ type: TEXT, pattern: oneOf('literal', 'prefixed'), name: TEXT, operation: TEXT })
 
@@ -49,6 +53,9 @@ const isLink = objectOf<Link>({
   ),
   groups: TEXTS,
   excludedGroups: optional(TEXTS),
+  acceptedGaps: optional(
+    listOf(objectOf<AcceptedGaps>({ topicId: TEXT, partition: OFFSET, ranges: RANGES }), SIZE_MAX),
+  ),
   copiesAcls: booleanValue,
   bytesPerSecondMax: optional((value): value is number => typeof value === 'number' && value > 0),
   isPaused: booleanValue,

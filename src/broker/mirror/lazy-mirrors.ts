@@ -1,14 +1,29 @@
-import { integerInRange, isUuid, listOf, tupleOf } from '../../base/peer-schemas.ts'
-import type { Uuid } from '../../base/uuid.ts'
+import {
+  booleanValue,
+  boundedString,
+  integerInRange,
+  isUuid,
+  listOf,
+  nullOr,
+  objectOf,
+} from '../../base/peer-schemas.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { Mirrors } from './fetch/mirrors.ts'
 import {
-  MIRROR_ACCEPT_REQUEST,
+  type ComparisonRequest,
+  MIRROR_COMPARE_REQUEST,
   MIRROR_STATUS_REQUEST,
   type MirrorDependencies,
 } from './mirror-dependencies.ts'
 
-const STATUS_TOPICS_MAX = 100_000
+const IS_TOPIC_IDS = listOf(isUuid, 100_000)
+const IS_COMPARISON = objectOf<ComparisonRequest>({
+  link: boundedString(255),
+  topicIds: IS_TOPIC_IDS,
+  ageMsMax: integerInRange(0),
+  isToEnd: booleanValue,
+  bytesPerSecondMax: nullOr(integerInRange(1)),
+})
 
 /** The entry point to mirroring. Loads its code when the cluster has a link. */
 export class LazyMirrors {
@@ -21,12 +36,11 @@ export class LazyMirrors {
   constructor(dependencies: MirrorDependencies) {
     this.dependencies = dependencies
     const { metadata, member } = dependencies
-    member?.peers.serve(MIRROR_STATUS_REQUEST, listOf(isUuid, STATUS_TOPICS_MAX), async (topicIds) =>
+    member?.peers.serve(MIRROR_STATUS_REQUEST, IS_TOPIC_IDS, async (topicIds) =>
       (await this.load()).localStatus(topicIds),
     )
-    const isPartition = tupleOf<readonly [Uuid, number]>(isUuid, integerInRange(0))
-    member?.peers.serve(MIRROR_ACCEPT_REQUEST, listOf(isPartition, STATUS_TOPICS_MAX), async (partitions) =>
-      (await this.load()).acceptLocalGaps(partitions),
+    member?.peers.serve(MIRROR_COMPARE_REQUEST, IS_COMPARISON, async (request) =>
+      (await this.load()).compareLocally(request),
     )
     const loadIfLinked = (): void => {
       if (metadata.image.links.size > 0) void this.load()

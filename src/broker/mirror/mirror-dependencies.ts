@@ -1,4 +1,5 @@
 import type { Logger } from '../../base/logger.ts'
+import type { Uuid } from '../../base/uuid.ts'
 import type { Keyring } from '../../model/security/keyring.ts'
 import type { OwnerAuthorizer } from '../auth/owner-authorizer.ts'
 import type { ClusterMember } from '../cluster/cluster-member.ts'
@@ -10,8 +11,18 @@ import type { SourceNetwork } from './source-cluster.ts'
 /** The peer request for the status of the mirror partitions that a broker leads. Its body lists topic IDs. */
 export const MIRROR_STATUS_REQUEST = 'mirror-status'
 
-/** The peer request that accepts the gaps of the partitions that a broker leads. Its body lists topic IDs with partition numbers. */
-export const MIRROR_ACCEPT_REQUEST = 'mirror-accept-gaps'
+/** The peer request that compares the partitions that a broker leads with their source. */
+export const MIRROR_COMPARE_REQUEST = 'mirror-compare'
+
+/** The body of `MIRROR_COMPARE_REQUEST`. See `WantedComparison`. */
+export interface ComparisonRequest {
+  readonly link: string
+  readonly topicIds: readonly Uuid[]
+  readonly ageMsMax: number
+  readonly isToEnd: boolean
+  /** The rate at which each broker reads the source, within the link's throttle. */
+  readonly bytesPerSecondMax: number | null
+}
 
 /** The broker components that links use. */
 export interface MirrorDependencies extends SourceNetwork {

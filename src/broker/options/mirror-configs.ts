@@ -6,7 +6,6 @@ const CONFIG_NAMES = {
   topic: 'mirror.source.topic',
   topicId: 'mirror.source.topic.id',
   phase: 'mirror.phase',
-  upstream: 'mirror.upstream',
 } as const satisfies Record<keyof MirrorSource, string>
 
 const FIELDS = Object.keys(CONFIG_NAMES) as (keyof MirrorSource)[]
@@ -22,15 +21,12 @@ export function mirrorOf(configs: ReadonlyMap<string, string>): MirrorSource | n
     topic: configs.get(CONFIG_NAMES.topic)!,
     topicId: configs.get(CONFIG_NAMES.topicId)!,
     phase: configs.get(CONFIG_NAMES.phase) as MirrorSource['phase'],
-    upstream: configs.get(CONFIG_NAMES.upstream),
   }
 }
 
 /** Returns the topic configs that store `mirror`. */
 export function mirrorConfigsOf(mirror: MirrorSource): (readonly [name: string, value: string])[] {
-  return FIELDS.flatMap((field) =>
-    mirror[field] === undefined ? [] : [[CONFIG_NAMES[field], mirror[field]] as const],
-  )
+  return FIELDS.map((field) => [CONFIG_NAMES[field], mirror[field]])
 }
 
 export function isSameMirror(a: MirrorSource | null, b: MirrorSource | null): boolean {

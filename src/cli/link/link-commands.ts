@@ -15,12 +15,17 @@ import { hasHttpStatus, isTemporary } from '../common/http/broker-http-error.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
 import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
 import { type Column, formatFields } from '../common/io/output.ts'
+import { ProgressBar } from '../common/io/progress-bar.ts'
 import { escapeControlChars } from '../common/io/table.ts'
-import { parseDurationMs, parseNonNegative } from '../common/option-parsers.ts'
+import { parseByteRate, parseDurationMs, parseNonNegative } from '../common/option-parsers.ts'
 import { formatDuration } from '../common/time-arguments.ts'
 import { definitionOf, type LinkOptions, withLinkOptions } from './link-options.ts'
 
 const RETRY_MS = 500
+/** How long `link verify` waits for a partition or a cluster that is unavailable. */
+const OBSTACLE_MS_MAX = 30_000
+/** The interval between two lines of progress if stderr is not a terminal. */
+const PROGRESS_MS = 3_000
 const TOPICS_HELP = 'only these mirror topics, by local name (default: the whole link)'
 
 interface PromoteOptions {
@@ -239,6 +244,51 @@ async function linkSwitch(
   }
 }
 
+/** The leaders compare the records in the background, so each request only reports their progress. */
+async function linkVerify(
+  { io, output, http }: HttpContext,
+  name: string,
+  { topics, throttle }: { topics?: string[]; throttle?: number },
+): Promise<void> {
+  const { environment } = io
+  const startMs = environment.monotonicMs()
+  const bar = new ProgressBar(io, 'comparing')
+  let total: number | null = null
+  let shownMs = startMs
+  for (let healthyMs = startMs; ; await sleep(environment, RETRY_MS)) {
+    const nowMs = environment.monotonicMs()
+    const isLast = nowMs - healthyMs > OBSTACLE_MS_MAX
+    const body = {
+      max_age_ms: Math.floor(nowMs - startMs),
+      ...(topics && { topics }),
+      ...(throttle && { bytes_per_second_max: throttle }),
+    }
+    const response = await http
+      .POST('/v1/links/{name}/verify', { ...pathOf(name), body })
+      .catch((error: unknown) => {
+        if (isLast || total === null || !isTemporary(error)) throw error
+      })
+      .finally(() => bar.clear())
+    if (response === undefined) continue
+    const { data } = response
+    const errorCount = data.problems.filter(({ severity }) => severity === 'error').length
+    if (data.is_complete || (isLast && errorCount > 0)) {
+      for (const problem of data.problems) output.info(formatProblem(problem))
+      if (errorCount > 0)
+        throw new CliError(`link ${name} was not verified: found ${formatCount(errorCount, 'error')}`)
+      const counts = `${formatCount(data.partition_count, 'partition')} and ${formatCount(data.group_count, 'group')}`
+      return output.status(data, `verified link ${name}: compared ${counts} with the source`)
+    }
+    if (errorCount === 0) healthyMs = environment.monotonicMs()
+    total = Math.max(total ?? 0, data.offsets_left)
+    const left = `${formatCount(data.offsets_left, 'offset')} left`
+    bar.update(total - data.offsets_left, total, left)
+    if (io.stderrColumns !== null || nowMs - shownMs < PROGRESS_MS) continue
+    output.info(`comparing: ${left}`)
+    shownMs = nowMs
+  }
+}
+
 async function linkRepair(
   { output, http }: HttpContext,
   name: string,
@@ -315,6 +365,15 @@ export function addLinkCommands(program: CliCommand): void {
     .option('--partitions', 'list every partition')
     .httpAction(linkDescribe)
     .examples('millrace link describe kafka --partitions')
+  command('verify <name>')
+    .description('compare the records and group offsets with the source, by reading both clusters')
+    .option('--topics <topic,...>', TOPICS_HELP, splitList)
+    .option('--throttle <rate>', 'maximum read rate of each broker, such as 20MB', parseByteRate)
+    .httpAction(linkVerify)
+    .details(
+      'Exits with code 1 if it finds a difference, or cannot compare everything. After a promotion, it compares the offsets below the switch.',
+    )
+    .examples('millrace link verify kafka --throttle 20MB')
   addStateCommands(command)
 }
 

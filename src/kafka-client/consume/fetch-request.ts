@@ -5,7 +5,7 @@ import {
   defaultFetchRequestTopic,
   defaultFetchRequestTopicPartition,
 } from '../../protocol/generated/produce-fetch.ts'
-import { throwOnError } from '../client-error.ts'
+import { missingEntryError, throwOnError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
 import type { ConnectionChannel } from '../connection/broker-pool.ts'
 import type { Connection, RequestOptions } from '../connection/connection.ts'
@@ -79,6 +79,25 @@ export async function fetchPartitions(
   throwOnError(response.errorCode, 'fetch')
   const outcomes = fetchOutcomes(entries, response, limits.isolationLevel)
   return { outcomes, isThrottled: response.throttleTimeMs > 0 }
+}
+
+/** Fetches one partition from its leader, and retries after a leader change. @throws ClientError */
+export function fetchPartition(
+  cluster: Cluster,
+  { topic, partition }: TopicPartition,
+  offset: number,
+  limits: FetchLimits,
+  channel: ConnectionChannel = 'main',
+): Promise<FetchOutcome> {
+  const entries = [{ topic, partition, offset, topicId: ZERO_UUID }]
+  return cluster.withRetries({ topics: [topic] }, async () => {
+    const nodeId = await cluster.leader(topic, partition)
+    const { outcomes } = await fetchPartitions({ cluster, nodeId, channel }, entries, limits)
+    const outcome = outcomes.get(partitionKey(topic, partition))
+    if (outcome === undefined) throw missingEntryError(`${topic} [${partition}]`)
+    throwOnError(outcome.errorCode, `read ${topic} [${partition}]`)
+    return outcome
+  })
 }
 
 /** Returns the highest usable Fetch version, which is capped if any entry has no topic ID. */

@@ -19,6 +19,9 @@ const REQUEST_TIMEOUT_MS = 30_000
 /** Kafka's isolation level: 0 is read_uncommitted and 1 is read_committed. */
 export type IsolationLevel = 0 | 1
 export const READ_COMMITTED = 1
+/** Kafka's `DEBUGGING_REPLICA_ID`, to which a broker shows the end of its log instead of the high watermark. */
+export const READ_UNREPLICATED = -2
+type Visibility = IsolationLevel | typeof READ_UNREPLICATED
 
 /** A partition and a start position to resolve to an offset. */
 interface StartOffsetQuery extends TopicPartition {
@@ -33,7 +36,7 @@ interface StartOffsetQuery extends TopicPartition {
 export async function resolveOffsets(
   cluster: Cluster,
   queries: readonly StartOffsetQuery[],
-  isolationLevel: IsolationLevel = 0,
+  isolationLevel: Visibility = 0,
 ): Promise<Map<string, number>> {
   const shifted = queries.filter(({ start }) => shiftOf(start) !== 0)
   const offsets = await resolveShifted(cluster, shifted, isolationLevel)
@@ -60,7 +63,7 @@ export function offsetsAt(
   cluster: Cluster,
   partitions: readonly TopicPartition[],
   start: StartPosition,
-  isolationLevel?: IsolationLevel,
+  isolationLevel?: Visibility,
 ): Promise<Map<string, number>> {
   const queries = partitions.map(({ topic, partition }) => ({ topic, partition, start }))
   return resolveOffsets(cluster, queries, isolationLevel)
@@ -70,7 +73,7 @@ export function offsetsAt(
 export function resolveOffsetRanges(
   cluster: Cluster,
   partitions: readonly TopicPartition[],
-  isolation?: IsolationLevel,
+  isolation?: Visibility,
 ) {
   const resolve = (start: StartPosition) => offsetsAt(cluster, partitions, start, isolation)
   return Promise.all([resolve({ kind: 'earliest' }), resolve({ kind: 'latest' })])
@@ -100,7 +103,7 @@ function shiftOf(start: StartPosition): number {
 async function resolveShifted(
   cluster: Cluster,
   queries: readonly StartOffsetQuery[],
-  isolationLevel: IsolationLevel,
+  isolationLevel: Visibility,
 ): Promise<Map<string, number>> {
   const offsets = new Map<string, number>()
   if (queries.length === 0) return offsets
@@ -127,7 +130,7 @@ function timestampOf(start: Exclude<StartPosition, { kind: 'offset' }>): number 
 async function queryLeaders(
   cluster: Cluster,
   queries: readonly TimestampQuery[],
-  isolationLevel: IsolationLevel,
+  isolationLevel: Visibility,
   offsets: Map<string, number>,
 ): Promise<void> {
   let unresolved = queries
@@ -149,11 +152,11 @@ function sendListOffsets(
   cluster: Cluster,
   nodeId: number,
   queries: readonly TimestampQuery[],
-  isolationLevel: IsolationLevel,
+  isolationLevel: Visibility,
 ): Promise<ListOffsetsResponse> {
   return cluster.sendToNode(nodeId, 'ListOffsets', {
-    replicaId: -1,
-    isolationLevel,
+    replicaId: isolationLevel === READ_UNREPLICATED ? READ_UNREPLICATED : -1,
+    isolationLevel: Math.max(0, isolationLevel),
     timeoutMs: REQUEST_TIMEOUT_MS,
     topics: [...groupByTopic(queries)].map(([name, list]) => ({
       name,

@@ -78,6 +78,17 @@ export interface LinkServiceStatus {
   readonly error: string | null
 }
 
+/** The offsets from `start` up to, and excluding, `end`. */
+export type OffsetRange = readonly [start: number, end: number]
+
+/** The gaps of one partition that `link repair --accept-gap` has accepted. */
+export interface AcceptedGaps {
+  /** The ID of the local topic, as text. */
+  readonly topicId: string
+  readonly partition: number
+  readonly ranges: readonly OffsetRange[]
+}
+
 /**
  * A one-way link that copies from another cluster, as stored in the metadata. Encrypted fields are `Keyring`
  * values with the context `linkSecretContext(name)`.
@@ -98,6 +109,8 @@ export interface Link {
   readonly promotedTopics?: readonly string[]
   /** Whether the whole link was promoted or failed over. Only its services continue. */
   readonly isPromoted?: boolean
+  /** By partition, the offsets at which an operator has accepted that only one cluster has a record. */
+  readonly acceptedGaps?: readonly AcceptedGaps[]
   /** Prepended to the name of each mirror topic. */
   readonly prefix: string
   /** The groups whose offsets are copied. `*` matches any characters. */
@@ -131,8 +144,6 @@ export interface MirrorSource {
    * transactions and clears the producer state. The topic becomes writable when all partitions are `sealed`.
    */
   readonly phase: 'mirroring' | 'sealing'
-  /** The comma-separated IDs of the clusters that the records have passed, oldest first. It reveals a loop. */
-  readonly upstream?: string | undefined
 }
 
 /** The progress of one partition of a mirror topic, as its leader reports it. Unknown values are null. */
@@ -155,8 +166,25 @@ export interface MirrorPartitionStatus {
   readonly lagMs: number | null
   /** Whether the log is empty or continues the source's, so that the source's configs and offsets apply to it. */
   readonly isMatched: boolean
-  /** Why the records below `endOffset` are not known to equal the source's, or null if they are. */
+  /** Why the records below `endOffset` may differ from the source's, or null if the copy has given no such reason. */
   readonly doubt: string | null
+  /** The offsets that an operator can accept as a gap, or null. */
+  readonly gaps: readonly OffsetRange[] | null
   /** The offsets that this leader has skipped, because they expired at the source before the mirror had caught up. */
   readonly skippedCount: number
+}
+
+/** The comparison of one partition with its source, as its leader reports it. */
+export interface PartitionComparison {
+  readonly topic: string
+  readonly partition: number
+  readonly leaderEpoch: number
+  /** `failed`: a log could not be read. */
+  readonly state: 'running' | 'equal' | 'different' | 'failed'
+  /** The end of the offsets that the comparison covers. */
+  readonly endOffset: number
+  /** The offsets that the current pass has not read yet. */
+  readonly leftCount: number
+  /** The difference or the error. With `running` it is an obstacle, and with `equal` a warning. */
+  readonly message: string | null
 }

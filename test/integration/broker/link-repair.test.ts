@@ -3,7 +3,8 @@ import { readByteSource } from '../../../src/base/byte-source.ts'
 import { ZERO_UUID } from '../../../src/base/uuid.ts'
 import { ReplicaEraser } from '../../../src/broker/erasure/replica-eraser.ts'
 import { erasuresOf, removeErasure } from '../../../src/broker/erasure/stored-erasure.ts'
-import { MirrorPartition, MirrorStopped } from '../../../src/broker/mirror/fetch/mirror-partition.ts'
+import { MirrorPartition } from '../../../src/broker/mirror/fetch/mirror-partition.ts'
+import { MirrorStopped } from '../../../src/broker/mirror/fetch/mirror-steps.ts'
 import { counterService } from '../../../src/extensions/counters/service.ts'
 import { webhooks } from '../../../src/extensions/webhooks/service.ts'
 import { alterConfigs } from '../../../src/kafka-client/admin/config-admin.ts'
@@ -322,42 +323,6 @@ describe('the readers of a partition that is copied again', () => {
     expect(await b.link('failover l')).toMatchObject({ exitCode: 0 })
     await increment(b)
     expect(await count()).toMatchObject({ value: '1' })
-  })
-
-  it('compare it again if they are a further mirror, which can have a key that the new copy lacks', async () => {
-    const settings = { 'log.cleaner.backoff.ms': '20' }
-    const [a, b, c] = await Promise.all([
-      LinkedCluster.start({ settings }),
-      LinkedCluster.start(),
-      LinkedCluster.start(),
-    ])
-    const configs = {
-      'cleanup.policy': 'compact',
-      'segment.ms': '1',
-      'min.cleanable.dirty.ratio': '0',
-      'delete.retention.ms': '0',
-    }
-    await a.create('orders', 0, configs)
-    const producer = new Producer(a.kafka, {})
-    const key = Buffer.from('deleted key')
-    await producer.send('orders', { key, value: key })
-    await b.mirror(a)
-    await b.link('pause l')
-    await producer.send('orders', { key, value: null }).finally(() => producer.close())
-    const { log } = brokerOf(a).mirrors.dependencies.registry.get('orders', 0)!
-    await eventually(async () => {
-      await a.produce('orders')
-      expect(Buffer.concat(await batchesOf(log)).includes(key)).toBe(false)
-    })
-    await b.link('resume l')
-    await b.expectStatus({ state: 'stopped' })
-    await c.mirror(b)
-    await c.expectStatus({ mirror_topics: [{ partitions: [{ is_verified: true }] }] })
-    await c.link('pause l')
-    await copyAgain(b)
-    await expectEnd(b, log.endOffset)
-    await c.link('resume l')
-    expect(await c.link(PROMOTE)).toMatchObject(failure(/values of 1 key/))
   })
 })
 

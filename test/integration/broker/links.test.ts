@@ -249,17 +249,16 @@ describe('link create', () => {
     })
   })
 
-  it('rejects a loop through two or three clusters, and skips one that forms later', async () => {
+  it('rejects a chain or a loop, and skips one that forms later', async () => {
     const [[a, b], c] = await Promise.all([startPair(), LinkedCluster.start()])
     await b.mirror(a, '--topics * --prefix a.')
-    await c.mirror(b, '--topics * --prefix b.')
-    for (const { address } of [b, c])
-      expect(await a.link(`add l --from ${address} --topics * --prefix x.`)).toMatchObject(
-        failure(/would form a loop/),
+    for (const cluster of [a, c])
+      expect(await cluster.link(`add l --from ${b.address} --topics * --prefix x.`)).toMatchObject(
+        failure(/a.orders is itself a mirror, and links cannot form chains/),
       )
-    await a.link(`add l --from ${c.address} --topics * --exclude b.a.orders --prefix c.`)
+    await a.link(`add l --from ${b.address} --topics * --exclude a.orders --prefix b.`)
     await a.create('late')
-    await a.expectProblem('c.b.a.late', /would form a loop/)
+    await a.expectProblem('b.a.late', /cannot form chains/)
     expect(await a.topics()).toEqual(['late', 'orders'])
   })
 
@@ -295,7 +294,7 @@ describe('promotion', () => {
     await a.commit('billing', 'orders', 3)
     const page = readFileSync(join(packageRoot, 'docs/guides/migrate-from-kafka.md'), 'utf8')
     const examples = [...page.matchAll(/^ *\$ millrace link (.*)\n((?: *[^`$ \n].*\n)*)/gm)]
-    expect(examples.map(([, args]) => args!.split(' ')[0])).toEqual(['check', 'create', 'promote'])
+    expect(examples.map(([, args]) => args!.split(' ')[0])).toEqual(['check', 'create', 'promote', 'verify'])
     const linesOf = (text: string) =>
       text
         .replace(/[\d.]+ \w?i?B\b/, 'SIZE')

@@ -197,8 +197,7 @@ describe('the comparison of the last batch', () => {
       'overtaken',
     )
     const mirrors = await brokers[0]!.broker.mirrors.load()
-    const { id } = brokers[0]!.broker.mirrors.dependencies.metadata.image.topics.get('t')!
-    expect(await mirrors.acceptGaps([[id, 0]])).toEqual([])
+    expect(await mirrors.status(['t'])).toMatchObject([{ gaps: null }])
   })
 
   it('tells two markers of one producer apart', async () => {

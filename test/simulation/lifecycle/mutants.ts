@@ -19,10 +19,10 @@ const MIRROR = 'src/broker/mirror'
 
 const LINK_MUTANTS: readonly LifecycleMutant[] = [
   mutant(
-    'a mirror trusts a gap',
+    'a comparison ignores its differences',
     'pause,configure',
     /the promoted .* unlike its source/,
-    edit(`${MIRROR}/fetch/mirror-marks.js`, "!hasFlag(partition, 'unverified')", 'true'),
+    edit(`${MIRROR}/fetch/partition-verifier.js`, 'difference === null || difference.isExcused', 'true'),
   ),
   mutant(
     'a promotion accepts a local group that is ahead',
@@ -38,7 +38,7 @@ const LINK_MUTANTS: readonly LifecycleMutant[] = [
     'a first copy stops at expired records',
     'throttle,delete-records',
     /the first copy of .* has stopped/,
-    edit(`${MIRROR}/fetch/mirror-partition.js`, " && !hasFlag(partition, 'catchingUp')", ''),
+    edit(`${MIRROR}/fetch/mirror-steps.js`, 'mirror.isCatchingUp || ', ''),
   ),
   mutant(
     'an erasure covers the offsets that a failover has used again',

@@ -113,7 +113,8 @@ class Scene extends LinkSimulation {
   }
 
   async setPaused(isPaused: boolean): Promise<void> {
-    await this.west.linkTo(this.east, { isPaused })
+    const links = await this.west.hosts[0]!.broker!.links.load()
+    await links.call('setPaused', { name: LINK_NAME, isPaused })
     if (isPaused) await this.until('paused')
   }
 
@@ -369,7 +370,7 @@ describe('a compacted mirror that meets a gap', () => {
         await missTombstone(scene)
         await scene.setPaused(false)
         const { error, leaderEpoch } = await scene.until('overtaken')
-        expect(error).toMatch(/the values of 1 key in records that were not copied/)
+        expect(error).toMatch(/the latest values of 1 key differ from the source's/)
         if (brokers > 1) west.hosts[2]!.kill()
         await scene.sleep(15_000)
         await scene.repair('copy_again')
@@ -402,6 +403,33 @@ describe('a compacted mirror that meets a gap', () => {
       await scene.repair('accept_gap')
       await scene.write(scene.east, ['later'])
       await scene.untilVerified()
+    },
+    { configs, mirrorConfigs },
+  )
+
+  scenario(
+    'remembers an accepted gap across a restart, and stops again only for another key',
+    async (scene) => {
+      const { east, west } = scene
+      const missRecord = async (value: string | null) => {
+        await scene.setPaused(true)
+        const offset = await scene.write(east, [value], 'bob')
+        if (value !== null) await scene.write(east, ['latest'], 'bob')
+        await scene.compactAway(east, offset)
+        await scene.setPaused(false)
+      }
+      await missTombstone(scene)
+      await scene.write(east, ['first'], 'bob')
+      await scene.setPaused(false)
+      await scene.until('overtaken')
+      await scene.repair('accept_gap')
+      await scene.untilVerified()
+      west.hosts[0]!.kill()
+      await scene.startAll()
+      await missRecord('replaced')
+      await scene.untilVerified()
+      await missRecord(null)
+      expect((await scene.until('overtaken')).error).toMatch(/values of 1 key/)
     },
     { configs, mirrorConfigs },
   )

@@ -1941,7 +1941,7 @@ export type MirrorPartition = {
   "lag_records": number | null
   /** A failover now loses the records of up to this many seconds. The value is never too low. Null if unknown. */
   "lag_seconds": number | null
-  /** Whether the records up to `end_offset` are known to equal the source's. */
+  /** False while the copy has a gap that the leader has not compared with the source. Only `link verify` and a promotion read the other records again. */
   "is_verified": boolean
   /** The offsets that the current leader has skipped, because they expired at the source before the mirror had caught up. */
   "skipped_records": number
@@ -2085,6 +2085,29 @@ export type LinkCheck = {
   "topics": (CheckedTopic)[]
   /** The groups that have offsets in these topics. */
   "groups": (string)[]
+  /** What the link does not copy, errors first. The list is truncated after 100 entries, or 1,000 in a check. */
+  "problems": (LinkProblem)[]
+}
+
+export type LinkVerificationRequest = {
+  /** The local names of the mirror topics. Default: the whole link. */
+  "topics"?: (string)[]
+  /** A comparison that began longer ago is repeated. To poll, pass the time since your first request. */
+  "max_age_ms": number
+  /** The rate at which each broker reads the source. */
+  "bytes_per_second_max"?: number
+}
+
+/** The progress or the result of a comparison with the source. */
+export type LinkVerification = {
+  /** If true, the topics equal the source unless a problem is an error. */
+  "is_complete": boolean
+  /** The partitions that are compared. */
+  "partition_count": number
+  /** The groups whose offsets were compared. */
+  "group_count": number
+  /** The offsets that the current pass has not read yet. */
+  "offsets_left": number
   /** What the link does not copy, errors first. The list is truncated after 100 entries, or 1,000 in a check. */
   "problems": (LinkProblem)[]
 }
@@ -6516,6 +6539,25 @@ export interface Paths {
       requestBody?: never
       responses: {
         200: { headers: { [name: string]: unknown }; content: { "application/json": Link } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/links/{name}/verify": {
+    get?: never
+    put?: never
+    /** Compare topics with the source */
+    post: {
+      parameters: { query?: never; header?: never; path: {
+        /** The link name: up to 200 letters, digits, dots, hyphens and underscores. */
+        "name": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": LinkVerificationRequest } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": LinkVerification } }
         401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
         403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }

@@ -1,18 +1,11 @@
 import { sumBy } from '../../../base/collections.ts'
 import { withTimeout } from '../../../base/timing.ts'
-import { ZERO_UUID } from '../../../base/uuid.ts'
 import { describeLogDirectories } from '../../../kafka-client/admin/cluster-admin.ts'
 import { describeQuotas } from '../../../kafka-client/admin/quota-admin.ts'
 import { describeUsers } from '../../../kafka-client/admin/user-admin.ts'
-import {
-  ClientError,
-  ignoreClientError,
-  isKafkaError,
-  missingEntryError,
-  throwOnError,
-} from '../../../kafka-client/client-error.ts'
+import { ClientError, ignoreClientError, isKafkaError } from '../../../kafka-client/client-error.ts'
 import type { Cluster } from '../../../kafka-client/cluster.ts'
-import { fetchPartitions, withoutWait } from '../../../kafka-client/consume/fetch-request.ts'
+import { fetchPartition, withoutWait } from '../../../kafka-client/consume/fetch-request.ts'
 import { offsetsAt, resolveOffsetRanges } from '../../../kafka-client/consume/offset-lookup.ts'
 import { partitionKey, type TopicPartition } from '../../../kafka-client/topic-partition.ts'
 import { type Link, linkServicePermissions } from '../../../model/broker/link.ts'
@@ -212,20 +205,9 @@ async function probeTopic(source: Cluster, { name, sourceName }: DescribedTopic)
 }
 
 /** Returns the header of the first batch that ends at or after `offset`, or null if there is none. */
-function readBatchHeader(
-  cluster: Cluster,
-  { topic, partition }: TopicPartition,
-  offset: number,
-): Promise<Buffer | null> {
-  const entries = [{ topic, partition, offset, topicId: ZERO_UUID }]
-  return cluster.withRetries({ topics: [topic] }, async () => {
-    const nodeId = await cluster.leader(topic, partition)
-    const { outcomes } = await fetchPartitions({ cluster, nodeId }, entries, withoutWait(1, 0))
-    const outcome = outcomes.get(partitionKey(topic, partition))
-    if (outcome === undefined) throw missingEntryError(`${topic} [${partition}]`)
-    throwOnError(outcome.errorCode, `read ${topic} [${partition}]`)
-    return outcome.bytes.length === 0 ? null : Buffer.concat([outcome.bytes], BATCH_HEADER_BYTES)
-  })
+async function readBatchHeader(cluster: Cluster, address: TopicPartition, offset: number) {
+  const { bytes } = await fetchPartition(cluster, address, offset, withoutWait(1, 0))
+  return bytes.length === 0 ? null : Buffer.concat([bytes], BATCH_HEADER_BYTES)
 }
 
 /** Returns why an existing topic cannot become a mirror, or null. Its leaders compare the logs again afterwards. */
@@ -257,7 +239,7 @@ async function attachObstacle(
       const theirs = await readBatchHeader(source, { topic: sourceName, partition }, end - 1)
       if (ours === null || batchRecordCount(ours, 0) === 0) return null
       const isCompacted = context.metadata.topicConfig(existing).isCompacted
-      // The source has erased its last batch. The leader compares an earlier one.
+      // The source has erased its last batch. The leader compares the others.
       const isGap = theirs === null || batchRecordCount(theirs, 0) === 0 || batchBaseOffset(theirs, 0) >= end
       if (!isCompacted && isGap) return null
       return theirs !== null && isSameBatch(ours, theirs, isCompacted) ? null : diverged

@@ -19,7 +19,7 @@ import { findMissingServicePermission } from '../../../model/security/service-pe
 import { errorName } from '../../../protocol/error-codes.ts'
 import type { BrokerSecurity } from '../../auth/broker-security.ts'
 import { callerOf } from '../../auth/owner-authorizer.ts'
-import { linkOf } from '../../metadata/links.ts'
+import { LINK_DEFINITION, linkOf } from '../../metadata/links.ts'
 import {
   alterConfigsCommand,
   type ItemOutcome,
@@ -169,6 +169,16 @@ export async function submitEach<Item>(
       errors.push(errorCode === 0 ? null : (message ?? errorName(errorCode)))
   }
   return errors
+}
+
+/** Stores or deletes a link. Call it from a task of `LinkSync.changes`. @throws LinkError */
+export async function storeLink(context: LinkContext, name: string, link: Link | null): Promise<void> {
+  const changes =
+    link === null ? [] : [{ name: LINK_DEFINITION, operation: 'set', value: JSON.stringify(link) } as const]
+  const alterations = [{ resource: 'link', name, replace: true, changes } as const]
+  const [error] = await submitEach(context, alterations, alterConfigsCommand)
+  if (error !== null) throw new LinkError('conflict', `cannot store link ${name}: ${error}`)
+  await context.metadata.waitForPropagation()
 }
 
 /** Attaches topics to a link, changes their phase, or makes them writable. Resolves to the failures. */

@@ -3,8 +3,7 @@ import { PeriodicTask, sleep } from '../../../base/timing.ts'
 import { ClientError } from '../../../kafka-client/client-error.ts'
 import type { HealthProblem } from '../../../model/broker/health-report.ts'
 import type { Link } from '../../../model/broker/link.ts'
-import { LINK_DEFINITION, linkOf } from '../../metadata/links.ts'
-import { alterConfigsCommand } from '../../metadata/metadata-command.ts'
+import { linkOf } from '../../metadata/links.ts'
 import { isFullyFenced } from '../../metadata/write-fence.ts'
 import { startDeferredErasures } from './erasure-sync.ts'
 import { checkLink } from './link-check.ts'
@@ -18,10 +17,11 @@ import {
   ownerDenial,
   partitionStatusOf,
   storedLink,
-  submitEach,
+  storeLink,
 } from './link-context.ts'
 import {
   errorProblem,
+  failureOf,
   formatProblems,
   isError,
   LinkError,
@@ -30,6 +30,7 @@ import {
 } from './link-problem.ts'
 import { type Repair, repairMirrors } from './link-repair.ts'
 import { LinkSync } from './link-sync.ts'
+import { type VerifyRequest, verifyLink } from './link-verify.ts'
 import { advancePromotion, prepareFailover, preparePromotion, promotingTopicsOf } from './promotion.ts'
 import { unreadableSource } from './source-session.ts'
 import type { DescribedTopic } from './source-topics.ts'
@@ -99,6 +100,17 @@ export class LinkController {
       const warnings = await prepareFailover(this.#context, link, this.#syncOf(name), topics)
       await this.#update(name, (link) => this.#withPromoted(link, topics))
       return worstOf([...(await this.#seal(name)), ...warnings])
+    },
+    verify: async ({ name, ...request }: VerifyRequest & { name: string }) => {
+      const link = storedLink(this.#context, name)
+      if (link.isPaused && mirrorTopicsOf(this.#context, name).length > 0)
+        throw new LinkError('conflict', `link ${name} is paused: resume it first`)
+      const verifying = verifyLink(this.#context, link, this.#syncOf(name), request)
+      const { problems, ...rest } = await verifying.catch((error: unknown) => {
+        // The comparisons outlast a short outage of the source, so the client should try again.
+        throw new LinkError('unavailable', unreadableSource(failureOf(error)))
+      })
+      return { ...rest, problems: worstOf(problems) }
     },
     repair: ({ name, ...repair }: Repair & { name: string }) => {
       const link = storedLink(this.#context, name)
@@ -220,21 +232,14 @@ export class LinkController {
     sync.completeMs = lagMs === null ? null : startMs - lagMs
   }
 
-  /** Stores or deletes a link. Call it from a task of `LinkSync.changes`. */
-  async #store(name: string, link: Link | null): Promise<null> {
-    if (link === null) await startDeferredErasures(this.#context, storedLink(this.#context, name))
-    const changes =
-      link === null ? [] : [{ name: LINK_DEFINITION, operation: 'set', value: JSON.stringify(link) } as const]
-    const alterations = [{ resource: 'link', name, replace: true, changes } as const]
-    const [error] = await submitEach(this.#context, alterations, alterConfigsCommand)
-    if (error !== null) throw new LinkError('conflict', `cannot store link ${name}: ${error}`)
-    await this.#context.metadata.waitForPropagation()
-    return null
-  }
-
   async #update(name: string, change: (link: Link) => Link | null): Promise<null> {
     storedLink(this.#context, name)
-    await this.#syncOf(name).changes.run(() => this.#store(name, change(storedLink(this.#context, name))))
+    await this.#syncOf(name).changes.run(async () => {
+      const stored = storedLink(this.#context, name)
+      const changed = change(stored)
+      if (changed === null) await startDeferredErasures(this.#context, stored)
+      await storeLink(this.#context, name, changed)
+    })
     this.#tick()
     return null
   }
@@ -281,7 +286,7 @@ export class LinkController {
       if (denial !== null) throw new LinkError('conflict', `cannot save link ${name}: ${denial}`)
       // The source can have further topics that the new patterns select.
       if (!keepsSelection) this.#syncOf(name).covered = null
-      await this.#store(name, saved)
+      await storeLink(context, name, saved)
     })
     if (attached.length > 0) await this.#attach(saved, attached)
     void this.#reconcile(name)
@@ -331,7 +336,7 @@ export class LinkController {
       try {
         const found = await preparePromotion(context, link, sync, topics, quietMs)
         if (quietMs !== null && !found.some(isError))
-          await sync.change(link, () => this.#store(name, this.#withPromoted(link, topics)))
+          await sync.change(link, () => storeLink(context, name, this.#withPromoted(link, topics)))
         return found
       } catch (error) {
         if (!(error instanceof ClientError)) throw error

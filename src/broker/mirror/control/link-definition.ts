@@ -46,6 +46,7 @@ export function linkFromDefinition(
     ...(previous?.pausedByRestore && { pausedByRestore: true }),
     isPromoted: previous?.isPromoted ?? false,
     promotedTopics: previous?.promotedTopics ?? [],
+    acceptedGaps: previous?.acceptedGaps ?? [],
     ...(bytesPerSecondMax !== undefined && { bytesPerSecondMax }),
     ...(services && { services: normalizeServices(services, tls !== undefined) }),
     ...(user && { owner: { ...unscoped, ...(rules && { scope: rules }) } }),

@@ -1,14 +1,19 @@
+import { isSameJson } from '../../../base/collections.ts'
+import { uuidToString } from '../../../base/uuid.ts'
 import { ClientError } from '../../../kafka-client/client-error.ts'
-import type { Link } from '../../../model/broker/link.ts'
+import { partitionKey } from '../../../kafka-client/topic-partition.ts'
+import type { Link, MirrorPartitionStatus } from '../../../model/broker/link.ts'
 import { ERASED_MIRROR_PREFIX, erasedMirrorMessage, isErasedMirror } from '../../metadata/erased-mirrors.ts'
 import { reservingLinkOf } from '../../metadata/link-selection.ts'
 import { alterConfigsCommand } from '../../metadata/metadata-command.ts'
+import { addRange } from '../fetch/accepted-gaps.ts'
 import {
   isStoppedForGood,
   type LinkContext,
   type MirrorTopic,
   mirrorTopicsOf,
   partitionStatusOf,
+  storeLink,
   submitEach,
 } from './link-context.ts'
 import { LinkError } from './link-problem.ts'
@@ -72,11 +77,9 @@ async function applyRepair(
       (repair.action === 'accept_gap' || isStoppedForGood(status)),
   )
   if (repair.action === 'accept_gap') {
-    const accepted = await (await context.mirrors.load()).acceptGaps(
-      statuses.map(({ topic, partition }) => [byName.get(topic)!.id, partition]),
-    )
-    const names = new Map(mirrors.map(({ id, name }) => [id, name]))
-    return accepted.map(([id, partition]) => ({ topic: names.get(id)!, partition }))
+    const withGaps = statuses.filter(({ gaps }) => gaps !== null)
+    await storeGaps(context, link, withGaps, 'add')
+    return withGaps.map(({ topic, partition }) => ({ topic, partition }))
   }
   if (repair.isErasedAtSource) await forgetErasures(context, repair.topics!)
   const erased = statuses.find(({ topic }) => isErasedMirror(image, topic))
@@ -103,9 +106,33 @@ async function applyRepair(
   }
   for (const { topic, partition, isMatched } of statuses)
     if (!isMatched) await requireNoWebhooks(context, byName.get(topic)!, partition)
+  await storeGaps(context, link, statuses, 'remove')
   for (const { topic, partition } of statuses) await reset(context, byName.get(topic)!, partition)
   await context.metadata.waitForPropagation()
   return statuses.map(({ topic, partition }) => ({ topic, partition }))
+}
+
+/** Adds the gaps of some partitions to the accepted ones, or removes all of theirs. A change restarts the link's partitions. */
+async function storeGaps(
+  context: LinkContext,
+  link: Link,
+  statuses: readonly MirrorPartitionStatus[],
+  action: 'add' | 'remove',
+): Promise<void> {
+  const { topics } = context.metadata.image
+  const ids = new Set(Array.from(topics.values(), ({ id }) => uuidToString(id)))
+  const stored = link.acceptedGaps ?? []
+  const entries = new Map(stored.map((entry) => [partitionKey(entry.topicId, entry.partition), entry]))
+  for (const { topic, partition, gaps } of statuses.filter(({ topic }) => topics.has(topic))) {
+    const topicId = uuidToString(topics.get(topic)!.id)
+    const key = partitionKey(topicId, partition)
+    const ranges = [...(entries.get(key)?.ranges ?? [])]
+    for (const gap of gaps ?? []) addRange(ranges, gap)
+    if (action === 'add') entries.set(key, { topicId, partition, ranges })
+    else entries.delete(key)
+  }
+  const acceptedGaps = [...entries.values()].filter(({ topicId }) => ids.has(topicId))
+  if (!isSameJson(acceptedGaps, stored)) await storeLink(context, link.name, { ...link, acceptedGaps })
 }
 
 /** A webhook's position never decreases, and a diverged source has other records below it. */

@@ -22,8 +22,11 @@ import {
   PROMOTION_SCHEMA,
   REPAIR_REQUEST_SCHEMA,
   REPAIR_SCHEMA,
+  VERIFICATION_SCHEMA,
+  VERIFY_REQUEST_SCHEMA,
 } from './link-schemas.ts'
 import { describeLink } from './link-status.ts'
+import { linkedTopicsOf } from './link-verify.ts'
 
 type Request = HttpRequest<{ readonly name: string }>
 
@@ -254,10 +257,42 @@ const ROUTES = {
   }),
   pauseLink: pauseRoute('pause', 'Pause a link', 'Stops all copying. The mirror topics stay read-only.'),
   resumeLink: pauseRoute('resume', 'Resume a link', 'Continues to copy where the link was paused.'),
+  verifyLink: defineRoute('POST', '/v1/links/:name/verify', {
+    summary: 'Compare topics with the source',
+    description:
+      'Starts or polls a comparison of the records and group offsets, which reads both clusters. Of a promoted topic, it compares the offsets below the switch. A mirror partition that differs stops. Also needs `read` on the topics.',
+    ...CHANGES,
+    body: VERIFY_REQUEST_SCHEMA,
+    responseSchemas: { 200: VERIFICATION_SCHEMA },
+    example: {
+      parameters,
+      request: { max_age_ms: 0 },
+      response: { is_complete: true, partition_count: 12, group_count: 2, offsets_left: 0, problems: [] },
+    },
+    async handle(request, client: LinkClient) {
+      const { name } = request.parameters
+      const { topics = null, max_age_ms, bytes_per_second_max = null } = request.body
+      for (const topic of linkedTopicsOf(client.context, storedLink(client.context, name), topics))
+        requireAccess(request, { operation: 'read', type: 'topic', name: topic.name })
+      const result = await client.call('verify', {
+        name,
+        topics,
+        ageMsMax: max_age_ms,
+        bytesPerSecondMax: bytes_per_second_max,
+      })
+      return jsonResponse(200, {
+        is_complete: result.isComplete,
+        partition_count: result.partitionCount,
+        group_count: result.groupCount,
+        offsets_left: result.leftCount,
+        problems: visibleProblems(result.problems, request.isVisible),
+      })
+    },
+  }),
   promoteLink: defineRoute('POST', '/v1/links/:name/promote', {
     summary: 'Promote mirror topics',
     description:
-      'Makes one attempt at a planned switch. If the source is idle and the mirrors equal it, copies the offsets and configs once more and makes the topics writable. The status is 409 if a partition is `diverged` or `overtaken`. Also needs `alter-configs` on the topics.',
+      'Makes one attempt at a planned switch. If the source is idle and a comparison shows that the mirrors equal it, copies the offsets and configs once more and makes the topics writable. The status is 409 if a partition is `diverged` or `overtaken`. Also needs `alter-configs` on the topics.',
     ...PROMOTES,
     body: exactObject('LinkPromotionRequest', {
       properties: {

@@ -143,7 +143,9 @@ const MIRROR_TOPIC = object('MirrorTopic', {
             "The source's high watermark. Null unless the source has responded in the last 5 s.",
           ),
           ...LAG,
-          is_verified: boolean("Whether the records up to `end_offset` are known to equal the source's."),
+          is_verified: boolean(
+            'False while the copy has a gap that the leader has not compared with the source. Only `link verify` and a promotion read the other records again.',
+          ),
           skipped_records: nonNegativeInteger(
             'The offsets that the current leader has skipped, because they expired at the source before the mirror had caught up.',
           ),
@@ -241,6 +243,28 @@ export const PROMOTION_SCHEMA = object('LinkPromotion', {
     ),
     lag_seconds: nullableNumber("The link's `lag_seconds` before the request."),
     topics: arrayOf(MIRROR_TOPIC, 'The last known state of the topics that were mirrors before the request.'),
+    problems: PROBLEMS,
+  },
+})
+
+export const VERIFY_REQUEST_SCHEMA = exactObject('LinkVerificationRequest', {
+  properties: {
+    topics: CHOSEN_TOPICS,
+    max_age_ms: nonNegativeInteger(
+      'A comparison that began longer ago is repeated. To poll, pass the time since your first request.',
+    ),
+    bytes_per_second_max: integer('The rate at which each broker reads the source.', { minimum: 1 }),
+  },
+  required: ['max_age_ms'],
+})
+
+export const VERIFICATION_SCHEMA = object('LinkVerification', {
+  description: 'The progress or the result of a comparison with the source.',
+  properties: {
+    is_complete: boolean('If true, the topics equal the source unless a problem is an error.'),
+    partition_count: nonNegativeInteger('The partitions that are compared.'),
+    group_count: nonNegativeInteger('The groups whose offsets were compared.'),
+    offsets_left: nonNegativeInteger('The offsets that the current pass has not read yet.'),
     problems: PROBLEMS,
   },
 })

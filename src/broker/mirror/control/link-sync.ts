@@ -81,6 +81,8 @@ export class LinkSync {
   readonly #erasures: ErasureCopier
   /** By step of a round, its problems when it last completed. They outlast an outage of the source and a pause. */
   readonly #findings = new Map<string, readonly LinkProblem[]>()
+  /** The topics whose source showed all its acknowledged records to consumers when it was last described. */
+  readonly #observable = new Set<string>()
   #roundCount = 0
   #isClosed = false
 
@@ -200,6 +202,12 @@ export class LinkSync {
       const described = await this.read(link, (source) =>
         describeSourceTopics(context, link, source, chunk, problems),
       )
+      for (const { name } of chunk) this.#observable.delete(name)
+      for (const { name, hiddenWrites } of described)
+        if (hiddenWrites === null) this.#observable.add(name)
+        else problems.push(errorProblem('topic', name, hiddenWrites))
+      // The loss of a failover is then unknown.
+      if (round.topics.some(({ name }) => !this.#observable.has(name))) this.covered = null
       const statuses = await partitionStatusOf(context, chunk)
       const unmatched = new Set(statuses.filter(({ isMatched }) => !isMatched).map(({ topic }) => topic))
       problems.push(
@@ -215,7 +223,9 @@ export class LinkSync {
     )
     if (
       isListComplete &&
-      listed.every(({ name, partitionCount }) => partitionCount <= (counts.get(name) ?? 0))
+      listed.every(
+        ({ name, partitionCount }) => this.#observable.has(name) && partitionCount <= (counts.get(name) ?? 0),
+      )
     )
       this.covered = { atMs: startMs, names: listed.map(({ name }) => name) }
   }

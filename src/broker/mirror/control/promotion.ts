@@ -1,5 +1,5 @@
 import { sleep } from '../../../base/timing.ts'
-import { offsetsAt, READ_COMMITTED } from '../../../kafka-client/consume/offset-lookup.ts'
+import { offsetsAt, READ_COMMITTED, READ_UNREPLICATED } from '../../../kafka-client/consume/offset-lookup.ts'
 import { partitionKey } from '../../../kafka-client/topic-partition.ts'
 import type { Link, MirrorPartitionStatus } from '../../../model/broker/link.ts'
 import { TERMS_SKIPPED } from '../../../raft/model/unsafe-recovery-term-gap.ts'
@@ -14,13 +14,17 @@ import {
 } from './link-context.ts'
 import { errorProblem, formatProblems, LinkError, type LinkProblem } from './link-problem.ts'
 import type { LinkSync } from './link-sync.ts'
+import { acceptedGapWarnings, compareTopics, comparisonProblems, statusProblems } from './link-verify.ts'
 
 /** A promotion copies this lag while it waits. Equal ends with a higher one can come from a deposed leader of the source. */
 const LAG_MS_MAX = 10_000
+/** A promotion reads the records again if their comparison began longer ago. */
+const COMPARISON_AGE_MS_MAX = 24 * 3_600_000
 
 /**
- * Makes one attempt to prepare a planned promotion: verifies that the source has been idle for `quietMs` and that the
- * mirrors equal it, and copies the groups and configs once more. It succeeded if no problem is an error.
+ * Makes one attempt to prepare a planned promotion: verifies that the source has been idle for `quietMs`, copies the
+ * groups and configs once more, and has the leaders compare the records that no recent comparison covers. It succeeded
+ * if no problem is an error.
  * @param names the local topics to promote, or null for all that the link selects
  * @param quietMs null for a dry run, which ignores everything that ends when the source's clients stop
  * @throws LinkError if no later attempt can succeed either
@@ -40,18 +44,19 @@ export async function preparePromotion(
   const partitions = topics.flatMap(({ mirror, partitions }) =>
     partitions.map(({ index }) => ({ topic: mirror.topic, partition: index })),
   )
-  const readEnds = (isolation: 0 | 1) =>
+  const readEnds = (isolation: 0 | typeof READ_COMMITTED | typeof READ_UNREPLICATED) =>
     sync.read(link, (source) => offsetsAt(source, partitions, { kind: 'latest' }, isolation))
   const first = await partitionStatusOf(context, topics)
   const permanent = first.filter(isStoppedForGood)
   if (permanent.length > 0)
     throw new LinkError(
       'conflict',
-      `cannot promote link ${link.name}: ${formatProblems(permanent.flatMap(uncheckedProblems))}`,
+      `cannot promote link ${link.name}: ${formatProblems(permanent.flatMap(statusProblems))}`,
     )
-  if (first.some(({ state }) => state !== 'mirroring')) return first.flatMap(uncheckedProblems)
+  if (first.some(({ state }) => state !== 'mirroring')) return first.flatMap(statusProblems)
   const ends = await readEnds(0)
-  await sleep(context.environment, quietMs ?? 0)
+  const wanted = { ageMsMax: COMPARISON_AGE_MS_MAX, isToEnd: quietMs !== null, bytesPerSecondMax: null }
+  await Promise.all([compareTopics(context, link, topics, wanted), sleep(context.environment, quietMs ?? 0)])
   // The round limits the groups' offsets to the local ends, so those must be final before it.
   const statuses = await partitionStatusOf(context, topics)
   const copied = await sync.run(
@@ -59,8 +64,11 @@ export async function preparePromotion(
     quietMs === null ? 'check' : 'final',
     new Set(topics.map(({ name }) => name)),
   )
+  // The round can have changed a config, after which a partition is compared again.
+  const comparisons = await compareTopics(context, link, topics, wanted)
   const stableEnds = await readEnds(READ_COMMITTED)
-  const lastEnds = await readEnds(0)
+  // A follower that has just failed holds back the high watermark, but not the writes with acks=1.
+  const lastEnds = await readEnds(READ_UNREPLICATED)
   const waiting = statuses.flatMap(({ topic, partition, endOffset, lagMs }) => {
     const key = partitionKey(topic.slice(link.prefix.length), partition)
     const reason =
@@ -70,25 +78,35 @@ export async function preparePromotion(
         `partition ${partition} has not caught up with the source, or no other broker there confirms its leader`)
     return reason ? errorProblem('topic', topic, reason) : []
   })
-  // The round can have changed a config, after which a partition must be compared again.
-  waiting.push(...(await partitionStatusOf(context, topics)).flatMap(uncheckedProblems))
-  for (const { name, configs } of currentTopics())
-    if (configs.get('delayed.target') && statuses.some(({ topic, endOffset }) => topic === name && endOffset))
-      waiting.push(
-        errorProblem(
-          'topic',
-          name,
-          `only the source can deliver the pending records of this delay topic: wait until 'millrace delayed count' shows 0 there, and then run 'millrace link failover ${link.name} --topics ${name}'`,
-        ),
-      )
+  // A record can have arrived after a comparison, and before the quiet period.
+  for (const comparison of comparisons) {
+    const { topic, partition, state, endOffset } = comparison
+    const leftCount = lastEnds.get(partitionKey(topic.slice(link.prefix.length), partition))! - endOffset
+    const isShort = state === 'equal' && quietMs !== null && leftCount > 0
+    waiting.push(...comparisonProblems(isShort ? { ...comparison, state: 'running', leftCount } : comparison))
+  }
+  waiting.push(...(await partitionStatusOf(context, topics)).flatMap(statusProblems))
   const layoutOf = (list: readonly MirrorTopic[]) =>
     list.map(({ id, partitions }) => `${id} ${partitions.length}`).join()
   if (layoutOf(currentTopics()) !== layoutOf(topics))
     waiting.push(errorProblem('link', link.name, 'new topics or partitions are still being copied'))
   return [
-    ...waiting,
     ...copied.filter(({ type, name }) => type !== 'topic' || (names?.includes(name) ?? true)),
+    ...waiting,
+    ...currentTopics().flatMap((topic) => delayTopicProblems(link, topic, statuses)),
+    ...acceptedGapWarnings(link, topics),
   ]
+}
+
+function delayTopicProblems(
+  link: Link,
+  { name, configs }: MirrorTopic,
+  statuses: readonly MirrorPartitionStatus[],
+): LinkProblem[] {
+  if (!configs.get('delayed.target') || !statuses.some(({ topic, endOffset }) => topic === name && endOffset))
+    return []
+  const message = `only the source can deliver the pending records of this delay topic: wait until 'millrace delayed count' shows 0 there, and then run 'millrace link failover ${link.name} --topics ${name}'`
+  return [errorProblem('topic', name, message)]
 }
 
 /** Returns why a partition may lack the source's last records, given the source's ends before and after the quiet period. */
@@ -105,17 +123,6 @@ function tailObstacle(
   return localEnd === lastEnd
     ? null
     : `partition ${partition} ends at offset ${localEnd}, and at ${lastEnd} at the source`
-}
-
-/** Returns an error unless a partition is being mirrored, and its records are known to equal the source's. */
-function uncheckedProblems({ topic, partition, state, error, doubt }: MirrorPartitionStatus): LinkProblem[] {
-  if (state !== 'mirroring')
-    return [
-      errorProblem('topic', topic, `partition ${partition} is ${state}${error === null ? '' : `: ${error}`}`),
-    ]
-  return doubt === null
-    ? []
-    : [errorProblem('topic', topic, `partition ${partition} may differ from the source: ${doubt}`)]
 }
 
 /** Returns an error if a partition's log was replaced, and is not known to have caught up with the source since. */
@@ -150,7 +157,7 @@ export async function prepareFailover(
   const partitions = statuses
     // That the source is unreachable is the reason for a failover. The lag covers it.
     .flatMap((status) =>
-      uncheckedProblems(isStoppedForGood(status) ? status : { ...status, state: 'mirroring' }),
+      statusProblems(isStoppedForGood(status) ? status : { ...status, state: 'mirroring' }),
     )
     // The advice to repair the partition no longer applies.
     .map((problem) => ({ ...problem, message: problem.message.split('; ')[0]! }))
@@ -163,10 +170,11 @@ export async function prepareFailover(
     errorProblem(
       'link',
       link.name,
-      `topics, configs${link.copiesAcls ? ', ACLs, revoked writes' : ''} and group offsets were not checked; the age of their last complete copy ${age}`,
+      `the records were not compared, which 'millrace link verify' can do when the source is back; topics, configs${link.copiesAcls ? ', ACLs, revoked writes' : ''} and group offsets were not checked; the age of their last complete copy ${age}`,
     ),
     ...statuses.flatMap((status) => reusedOffsetProblems(context, status)),
     ...partitions,
+    ...acceptedGapWarnings(link, topics),
     ...known.filter(({ type, name }) => type === 'group' || (type === 'topic' && isChosen(name))),
   ].map((problem) => ({ ...problem, severity: 'warning' }))
 }

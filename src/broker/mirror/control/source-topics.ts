@@ -23,7 +23,6 @@ const LEFT_OUT =
   'it is not copied, because a name that starts with __ needs a pattern that does too: add it to --topics'
 const CONFIGS_PER_REQUEST_MAX = 100
 const VALUE_LENGTH_MAX = 249
-const UPSTREAM_CLUSTERS_MAX = 8
 const SOURCE_TOPIC_CONFIG = 1
 export const CLUSTER_ID_PATTERN = /^[\w.+=/-]{1,128}$/
 
@@ -62,11 +61,18 @@ export interface SourceTopic {
   readonly sourceName: string
   readonly topicId: string
   readonly partitionCount: number
+  /** Of the partitions with a replica that is out of sync, the one with the fewest in sync. */
+  readonly shrunkPartition: { readonly index: number; readonly inSyncCount: number } | null
 }
 
 /** A source topic with the local configs that its mirror must have. */
 export interface DescribedTopic extends SourceTopic {
   readonly mirror: MirrorSource
+  /**
+   * Why the source's high watermark says nothing about its writes, or null. Kafka holds it while a partition is below
+   * its minimum of in-sync replicas, and still acknowledges `acks=1` (KIP-966).
+   */
+  readonly hiddenWrites: string | null
   /** The value of each copied config, or null if the local default applies. */
   readonly configs: ReadonlyMap<string, string | null>
   /** The configs that are set on the source topic and not copied, as `NAME=VALUE`. */
@@ -115,6 +121,11 @@ export async function listSourceTopics(
         sourceName,
         topicId: topicId === ZERO_UUID ? '' : uuidToString(topicId),
         partitionCount: partitions.length,
+        shrunkPartition:
+          partitions
+            .filter(({ isrNodes, replicaNodes }) => isrNodes.length < replicaNodes.length)
+            .map(({ partitionIndex, isrNodes }) => ({ index: partitionIndex, inSyncCount: isrNodes.length }))
+            .sort((a, b) => a.inSyncCount - b.inSyncCount)[0] ?? null,
       })
   }
   for (const name of new Set([...mirrored, ...link.topics]))
@@ -167,14 +178,11 @@ function translateConfigs(
   entries: readonly DescribeConfigsResponseResultConfig[],
 ): DescribedTopic | string {
   const values = new Map(entries.map(({ name, value }) => [name, value?.trim() ?? '']))
-  const upstream = [
-    ...(mirrorOf(values)?.upstream?.split(',', UPSTREAM_CLUSTERS_MAX) ?? []),
-    link.sourceClusterId,
-  ]
-  if (upstream.includes(image.clusterId))
-    return `the source's topic ${topic.sourceName} mirrors this cluster, so the links would form a loop: exclude it`
-  if (upstream.length > UPSTREAM_CLUSTERS_MAX || !upstream.every((id) => CLUSTER_ID_PATTERN.test(id)))
-    return `the source reports an invalid chain of links, or one of more than ${UPSTREAM_CLUSTERS_MAX} clusters`
+  // Nothing here could tell how far that cluster is behind the real writer. This also prevents loops.
+  if (mirrorOf(values) !== null)
+    return `the source's topic ${topic.sourceName} is itself a mirror, and links cannot form chains: link to the cluster that the producers write to, or exclude the topic`
+  const inSyncMin = Number(values.get('min.insync.replicas'))
+  const shrunk = topic.shrunkPartition
   const own = new Set(
     entries.filter(({ configSource }) => configSource === SOURCE_TOPIC_CONFIG).map(({ name }) => name),
   )
@@ -198,13 +206,11 @@ function translateConfigs(
   const omitted = [...own].filter((name) => !MIRROR_CONFIG_NAMES.includes(name)).slice(0, 10)
   return {
     ...topic,
-    mirror: {
-      link: link.name,
-      topic: topic.sourceName,
-      topicId: topic.topicId,
-      phase: 'mirroring',
-      upstream: upstream.join(','),
-    },
+    mirror: { link: link.name, topic: topic.sourceName, topicId: topic.topicId, phase: 'mirroring' },
+    hiddenWrites:
+      shrunk !== null && shrunk.inSyncCount < inSyncMin
+        ? `partition ${shrunk.index} has fewer in-sync replicas at the source than min.insync.replicas=${inSyncMin}, so it can have acknowledged records that no consumer can read yet: restore its replicas, or lower the config`
+        : null,
     configs,
     omittedConfigs: omitted.map((name) => sanitize(`${name}=${values.get(name)}`)),
   }

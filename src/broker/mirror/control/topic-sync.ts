@@ -82,7 +82,6 @@ export function creationOf(
 
 function alterationOf(context: LinkContext, link: Link, topic: DescribedTopic): ConfigAlteration {
   const { name, mirror } = topic
-  const upstream = mirrorOf(context.metadata.image.topics.get(name)?.configs ?? new Map())?.upstream
   return {
     resource: 'topic',
     name,
@@ -93,7 +92,7 @@ function alterationOf(context: LinkContext, link: Link, topic: DescribedTopic): 
       operation: value === null ? 'delete' : 'set',
     })),
     owner: serviceOwnerOf(context, link, topic),
-    mirror: { from: { ...mirror, upstream }, to: mirror },
+    mirror: { from: mirror, to: mirror },
   }
 }
 
@@ -124,9 +123,7 @@ function planTopics(
     if (local === undefined) plan('create', topic)
     else if (!unmatched.has(topic.name) && mirrorOf(local.configs)?.phase === 'mirroring') {
       if (local.partitions.length < topic.partitionCount) plan('alter', topic)
-      const isChanged = configChangesOf(context, topic).length > 0
-      if (isChanged || mirrorOf(local.configs)!.upstream !== topic.mirror.upstream)
-        plan('alter-configs', topic)
+      if (configChangesOf(context, topic).length > 0) plan('alter-configs', topic)
     }
   }
   return plans

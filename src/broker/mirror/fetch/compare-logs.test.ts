@@ -3,6 +3,7 @@ import { seededRandom } from '../../../../test/support/data/seeded-random.ts'
 import { systemEnvironment } from '../../../base/environment.ts'
 import { emptyBatch } from '../../../protocol/record-batch.ts'
 import { encodeBatch } from '../../../protocol/records.ts'
+import { coversRange } from './accepted-gaps.ts'
 import { type Comparison, compareLogs } from './compare-logs.ts'
 
 /** A record, or null if compaction has removed it. */
@@ -75,6 +76,42 @@ it.each<[string, (Entry | undefined)[], (Entry | undefined)[], Partial<Compariso
   const difference = await compare(source as Entry[], mirror as Entry[], fields)
   if (expected === null) expect(difference).toBeNull()
   else expect(difference?.reason).toMatch(expected)
+})
+
+it('returns all gaps, which a later comparison can except without hiding another key', async () => {
+  const [A, B, C]: Entry[] = ['a', 'b', 'c'].map((key) => [key, 'value'])
+  const mirror = [A!, OLD!, B!, NEW!, C!]
+  const { gaps } = (await compare([null, null, null, NEW!, C!], mirror))!
+  expect(gaps).toEqual([
+    [0, 1],
+    [2, 3],
+  ])
+  const isExcepted = ({ offset }: { offset: number }) => coversRange(gaps!, offset)
+  expect(await compare([null, null, null, NEW!, C!], mirror, { isExcepted })).toBeNull()
+  expect(await compare([null, null, null, NEW!, null], mirror, { isExcepted })).toMatchObject({
+    gaps: [[4, 5]],
+  })
+})
+
+it.each<[string, Entry[], Entry[], boolean, object | null]>([
+  ['a key that was written again', [OLD!], [null, NEW!], true, null],
+  ['a key that the source has deleted since', [null, TOMBSTONE!], [OLD!], true, null],
+  ['a lost key', [OLD!], [null, ['other', 'v']], true, { gaps: [[0, 1]] }],
+  [
+    'a key whose tombstone can have been purged',
+    [OLD!],
+    [null, null, ['other', 'v']],
+    true,
+    { isExcused: true },
+  ],
+  ['a lost record whose key was written again', [OLD!], [null, NEW!], false, { gaps: [[0, 1]] }],
+  ['a record that the source has erased since', [null], [OLD!], false, null],
+])('compares %s after a switch at offset 1', async (_, source, mirror, isCompacted, expected) => {
+  const ends = () => ({ source: source.length, mirror: mirror.length })
+  const difference = await compare(source, mirror, { isCompacted, ends, catchUp: async () => 1 })
+  if (expected === null) return expect(difference).toBeNull()
+  expect(difference).toMatchObject(expected)
+  expect(difference!.isExcused).toBe('isExcused' in expected || undefined)
 })
 
 it('reads nothing at the end of a log whose records have all expired', async () => {

@@ -1,6 +1,7 @@
 import { assert } from '../../../base/assert.ts'
 import type { Environment } from '../../../base/environment.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
+import type { OffsetRange } from '../../../model/broker/link.ts'
 import {
   type AbortedTransaction,
   AbortedTransactionFilter,
@@ -16,6 +17,7 @@ import { RecordCursor } from '../../../protocol/record-cursor.ts'
 import { decompressBatchAsync, needsAsyncDecompression } from '../../../protocol/records-body.ts'
 import { OffsetMap } from '../../../storage/compaction/offset-map.ts'
 import { SIP_KEY_BYTES, SipHash128 } from '../../../storage/compaction/sip-hash.ts'
+import { addRange } from './accepted-gaps.ts'
 import { batchAt, invalidBatchError } from './source-batches.ts'
 
 /** Holds 2.5 million keys. */
@@ -42,8 +44,10 @@ export interface Comparison {
   startOffset(): number
   /** Resolves to a stable offset of the mirror, below which are all the records that either log has shown so far. */
   catchUp(): Promise<number>
-  /** Returns whether the two logs may differ in a record, because it is erased in one of them. */
+  /** Returns whether one log may lack a record, because it is erased or an operator has accepted that. */
   isExcepted(record: RecordCursor): boolean
+  /** Only after a promotion: returns the last stable offsets. Beyond the switch, each log has its own records. */
+  ends?(): { readonly source: number; readonly mirror: number }
   /** Default: 64 MiB. */
   readonly tableBytesMax?: number
 }
@@ -51,10 +55,23 @@ export interface Comparison {
 /** How a mirror differs from its source. */
 export interface Difference {
   readonly reason: string
-  /** True if one log only lacks records, and false if both have a record at one offset and those differ. */
-  readonly isGap: boolean
+  /** The offsets of the records that one log lacks, or null if both have a record at one offset and those differ. */
+  readonly gaps: readonly OffsetRange[] | null
+  /** Set if tombstones that were written after a promotion, and purged since, can explain the difference. */
+  readonly isExcused?: true
 }
 
+/** The gaps that the shares of a comparison have found. */
+interface Findings {
+  readonly gaps: OffsetRange[]
+  /** The first record that compaction cannot explain. */
+  reason: string | null
+  keyCount: number
+  /** Whether a log has lost records beyond the switch. */
+  isCompactedSince: boolean
+}
+
+/** A share ends early if both logs have a record at one offset and those differ, or if it has too many keys. */
 type ShareResult = Difference | null | typeof TABLE_FULL
 
 /** The latest record of a key in one log: one that both logs have, a tombstone or nothing, or a value of its own. */
@@ -77,10 +94,11 @@ const TABLE_FULL = Symbol('the table is full')
  */
 export async function compareLogs(comparison: Comparison): Promise<Difference | null> {
   const secret = comparison.environment.randomBytes(SIP_KEY_BYTES)
+  const findings: Findings = { gaps: [], reason: null, keyCount: 0, isCompactedSince: false }
   // Each share is the keys whose hash has this remainder. A share that is too large becomes two.
   for (const shares = [{ divisor: 1, remainder: 0 }]; shares.length > 0; ) {
     const { divisor, remainder } = shares.pop()!
-    const result = await new ShareComparison(comparison, secret, divisor, remainder).run()
+    const result = await new ShareComparison(comparison, findings, secret, divisor, remainder).run()
     if (result === TABLE_FULL)
       shares.push(
         { divisor: 2 * divisor, remainder },
@@ -88,11 +106,18 @@ export async function compareLogs(comparison: Comparison): Promise<Difference | 
       )
     else if (result !== null) return result
   }
-  return null
+  const { gaps, reason, keyCount } = findings
+  if (reason !== null) return { reason, gaps }
+  if (keyCount === 0) return null
+  const keys = `the latest values of ${keyCount} ${keyCount === 1 ? 'key' : 'keys'} differ from the source's`
+  return findings.isCompactedSince
+    ? { reason: `${keys}, which compaction since the switch can explain`, gaps, isExcused: true }
+    : { reason: `${keys}, because one log lacks records from offset ${gaps[0]?.[0]} on`, gaps }
 }
 
 class ShareComparison {
   readonly #comparison: Comparison
+  readonly #findings: Findings
   readonly #secret: Buffer
   readonly #hash: SipHash128
   readonly #divisor: number
@@ -103,11 +128,16 @@ class ShareComparison {
   #pass = 0
   /** The keys whose latest records differ, as far as this pass has come. */
   #unequalCount = 0
-  /** The first record that compaction cannot explain. The pass continues, because an accepted gap must hide no other record. */
-  #gap: Difference | null = null
 
-  constructor(comparison: Comparison, secret: Buffer, divisor: number, remainder: number) {
+  constructor(
+    comparison: Comparison,
+    findings: Findings,
+    secret: Buffer,
+    divisor: number,
+    remainder: number,
+  ) {
     this.#comparison = comparison
+    this.#findings = findings
     this.#secret = secret
     this.#hash = new SipHash128(secret)
     this.#divisor = divisor
@@ -126,14 +156,35 @@ class ShareComparison {
         if (result !== null) return result
         // The record that has replaced a removed one can lie beyond the end.
       } while (this.#unequalCount > 0 && (source.hasSeenGap || mirror.hasSeenGap))
-      if (this.#unequalCount === 0 || this.#gap !== null) return this.#gap
+      const ends = this.#comparison.isCompacted ? this.#comparison.ends?.() : undefined
+      if (ends) await this.#settleByLaterRecords(mirror, ends.mirror)
+      if (ends) await this.#settleByLaterRecords(source, ends.source)
+      if (this.#unequalCount === 0) return null
     }
-    const reason = `the source has deleted or replaced the values of ${this.#unequalCount} ${this.#unequalCount === 1 ? 'key' : 'keys'} in records that were not copied`
-    return { reason, isGap: true }
+    this.#findings.keyCount += this.#unequalCount
+    return null
   }
 
-  #recordGap(reason: string, offset: number): null {
-    this.#gap ??= { reason: `${reason} at offset ${offset}`, isGap: true }
+  /** A key that a cluster has written after the switch may have lost its earlier records there. */
+  async #settleByLaterRecords(stream: RecordStream, endOffset: number): Promise<void> {
+    const timeSlice = new TimeSlice(this.#comparison.environment)
+    const settled = stateOf(this.#pass, SHARED, SHARED)
+    for (; this.#unequalCount > 0; stream.advance()) {
+      while (!stream.isReady(endOffset)) await stream.load(timeSlice)
+      if (stream.record === null) break
+      const { bytes, keyPosition, keyLength } = stream.record
+      const state = keyLength < 0 ? -1 : this.#states!.offsetOf(bytes, keyPosition, keyLength)
+      if (state >> 4 !== this.#pass || isEqual(state)) continue
+      this.#states!.put(bytes, keyPosition, keyLength, settled)
+      this.#unequalCount--
+    }
+    this.#findings.isCompactedSince ||= stream.hasSeenGap && this.#unequalCount > 0
+  }
+
+  /** The comparison continues after a gap, so that an operator can accept all gaps at once. */
+  #recordGap(reason: string | null, offset: number): null {
+    this.#findings.reason ??= reason && `${reason} at offset ${offset}`
+    addRange(this.#findings.gaps, [offset, offset + 1])
     return null
   }
 
@@ -158,13 +209,17 @@ class ShareComparison {
   }
 
   #visit(theirs: RecordCursor | null, ours: RecordCursor | null): ShareResult {
-    const { isCompacted } = this.#comparison
+    const { isCompacted, ends, isExcepted } = this.#comparison
     const record = (theirs ?? ours)!
-    const isShared = theirs !== null && ours !== null
-    if (isShared && !isSameRecord(theirs, ours))
-      return { reason: `the source has another record at offset ${record.offset}`, isGap: false }
-    if (isShared ? this.#states === null : this.#comparison.isExcepted(record)) return null
-    if (ours === null && !isCompacted) return this.#recordGap('the mirror lacks the record', record.offset)
+    if (theirs !== null && ours !== null && !isSameRecord(theirs, ours))
+      return { reason: `the source has another record at offset ${record.offset}`, gaps: null }
+    // After the switch, the link no longer learns what the source erases.
+    const isErasedSince = theirs === null && ends !== undefined && !isCompacted
+    // An excepted record counts as if both logs had it.
+    const isShared = (theirs !== null && ours !== null) || isErasedSince || isExcepted(record)
+    if (isShared && this.#states === null) return null
+    if (!isShared && ours === null && !isCompacted)
+      return this.#recordGap('the mirror lacks the record', record.offset)
     if (record.keyLength < 0)
       return isShared || isCompacted ? null : this.#recordGap('the source has no record', record.offset)
     const { bytes, keyPosition, keyLength } = record
@@ -182,11 +237,13 @@ class ShareComparison {
     })
     const state = this.#stateBefore(this.#states.offsetOf(bytes, keyPosition, keyLength), isShared)
     if (state === null) return null
+    // The last pass visits only the keys that the others have found to differ.
+    if (this.#pass === PASSES_MAX - 1 && !isShared) this.#recordGap(null, record.offset)
     const latest = record.valueLength < 0 ? DELETED : isShared ? SHARED : OWN
     const next = stateOf(
       this.#pass,
-      ours === null ? (state >> 2) % 4 : latest,
-      theirs === null ? state % 4 : latest,
+      ours === null && !isShared ? (state >> 2) % 4 : latest,
+      theirs === null && !isShared ? state % 4 : latest,
     )
     this.#unequalCount += Number(isEqual(state)) - Number(isEqual(next))
     assert(this.#unequalCount >= 0, 'a key must be unequal before it becomes equal')

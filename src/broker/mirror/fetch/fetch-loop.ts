@@ -7,15 +7,11 @@ import { sleep } from '../../../base/timing.ts'
 import { missingEntryError, throwOnError } from '../../../kafka-client/client-error.ts'
 import type { Connection } from '../../../kafka-client/connection/connection.ts'
 import type { ResponseBufferPool } from '../../../kafka-client/connection/response-buffer-pool.ts'
-import {
-  type FetchOutcome,
-  fetchPartitions,
-  withoutWait,
-} from '../../../kafka-client/consume/fetch-request.ts'
+import { fetchPartitions } from '../../../kafka-client/consume/fetch-request.ts'
 import { READ_COMMITTED } from '../../../kafka-client/consume/offset-lookup.ts'
 import { groupByTopic, partitionKey } from '../../../kafka-client/topic-partition.ts'
 import { whenEndReached } from './mirror-marks.ts'
-import type { MirrorPartition } from './mirror-partition.ts'
+import type { MirrorLink, MirrorPartition } from './mirror-partition.ts'
 
 /** How long an idle fetch waits at the source. */
 const IDLE_WAIT_MS = 500
@@ -28,6 +24,7 @@ const LATEST = -1
 
 /** The services that a link provides to its `FetchLoop`s. */
 export interface FetchContext {
+  readonly link: MirrorLink
   readonly environment: Environment
   readonly buffers: ResponseBufferPool
   /** Charged for each response until its records are written. No response is accepted while it is full. */
@@ -77,8 +74,7 @@ export class FetchLoop {
     const { environment, signal } = this.#context
     const maxBytes = await this.#context.admit()
     const connection = await this.#context.connect(this.#nodeId)
-    // The source may have restarted and lost records.
-    if (connection !== this.#connection) for (const partition of this.partitions) partition.fetchOffset = null
+    if (connection !== this.#connection) for (const partition of this.partitions) partition.onReconnect()
     this.#connection = connection
     const ready: MirrorPartition[] = []
     for (const partition of this.partitions) {
@@ -138,7 +134,7 @@ export class FetchLoop {
       const { fetchOffset } = partition
       const outcome = resultOf(outcomes, partition)
       try {
-        await partition.receive(outcome, sentAtMs, this.#turns)
+        await partition.receive(outcome, sentAtMs, this.#turns, this.#context.link)
       } finally {
         if (outcome.bytes.length > 0) writes.push(whenEndReached(partition.partition, 'written'))
       }
@@ -180,19 +176,6 @@ export class FetchLoop {
     this.partitions.delete(partition)
     this.#context.onFailed(partition, error)
   }
-}
-
-/** Reads one partition without waiting, apart from its loop. @throws ClientError */
-export async function fetchOnce(
-  connection: Connection,
-  partition: MirrorPartition,
-  offset: number,
-  maxBytes: number,
-): Promise<FetchOutcome> {
-  if (partition.route === null) throw new Error("the source's leader is unknown")
-  const entries = [{ ...entryOf(partition), offset }]
-  const { outcomes } = await fetchPartitions(connection, entries, withoutWait(maxBytes, READ_COMMITTED))
-  return resultOf(outcomes, partition)
 }
 
 function entryOf({ mirror, partition, route }: MirrorPartition) {

@@ -6,6 +6,7 @@ import { stampBatch } from '../../../protocol/record-batch.ts'
 import { MIRRORING_MIN } from '../../../raft/model/term-marks.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { Acknowledgement } from '../../partition/replica.ts'
+import type { MirrorLog } from './mirror-steps.ts'
 
 const WAIT_MS_MAX = 30_000
 
@@ -28,12 +29,11 @@ const FLAGS = {
   diverged: 1,
   /** The mirror has not caught up yet, so it skips the records that expire at the source. */
   catchingUp: 2,
-  /** The source has removed records that were not copied. One of them could be the tombstone of a copied key. */
+  /**
+   * The log may differ from the source, for example because it has missed a tombstone. The flag only makes the leader
+   * compare them at once, for the sake of a failover. A promotion compares them with or without it.
+   */
   unverified: 4,
-  /** The local cleaner may have removed records, which the source keeps if it no longer compacts the topic. */
-  compacted: 8,
-  /** An operator has accepted that the mirror starts at a higher offset than the source. */
-  startAccepted: 16,
 } as const
 
 /** The flags to set or clear. */
@@ -60,10 +60,16 @@ export function isFollowingSource(partition: Partition): boolean {
   return partition.isMirroring && !hasFlag(partition, 'diverged')
 }
 
-/** Returns whether the log has got every offset from the source, or was compared with the source since its last gap. */
-export function isVerified(partition: Partition): boolean {
-  const isOvercompacted = hasFlag(partition, 'compacted') && !partition.config.isCompacted
-  return isFollowingSource(partition) && !hasFlag(partition, 'unverified') && !isOvercompacted
+/** Returns the current facts about a log. Any append or mark outdates them. */
+export function mirrorLogOf(partition: Partition): MirrorLog {
+  const attachment = hasFlag(partition, 'diverged') ? 'diverged' : 'following'
+  return {
+    startOffset: partition.startOffset,
+    endOffset: partition.log.endOffset,
+    isCompacted: partition.config.isCompacted,
+    attachment: partition.isMirroring ? attachment : 'detached',
+    isCatchingUp: hasFlag(partition, 'catchingUp'),
+  }
 }
 
 /** Aborts the oldest open transaction at the end of the log. Returns its producer ID, or null if none is open. */

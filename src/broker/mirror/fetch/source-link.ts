@@ -8,14 +8,20 @@ import { uuidToString, ZERO_UUID } from '../../../base/uuid.ts'
 import { missingEntryError } from '../../../kafka-client/client-error.ts'
 import type { Cluster } from '../../../kafka-client/cluster.ts'
 import type { ResponseBufferPool } from '../../../kafka-client/connection/response-buffer-pool.ts'
+import {
+  type FetchOutcome,
+  fetchPartition,
+  withoutWait,
+} from '../../../kafka-client/consume/fetch-request.ts'
+import { READ_COMMITTED, resolveOffsetRanges } from '../../../kafka-client/consume/offset-lookup.ts'
 import { type TopicMetadata, toTopicMetadata } from '../../../kafka-client/topic-metadata.ts'
-import type { Link } from '../../../model/broker/link.ts'
+import { partitionKey, type TopicPartition } from '../../../kafka-client/topic-partition.ts'
+import type { Link, OffsetRange } from '../../../model/broker/link.ts'
 import type { MirrorDependencies } from '../mirror-dependencies.ts'
 import { openSourceCluster } from '../source-cluster.ts'
-import type { Difference } from './compare-logs.ts'
-import { type FetchContext, FetchLoop, fetchOnce } from './fetch-loop.ts'
-import { type MirrorLink, type MirrorPartition, MirrorStopped } from './mirror-partition.ts'
-import { verifyMirror } from './verification.ts'
+import { type FetchContext, FetchLoop } from './fetch-loop.ts'
+import type { MirrorLink, MirrorPartition } from './mirror-partition.ts'
+import { MirrorStopped } from './mirror-steps.ts'
 
 /** The total size of the fetches that a broker has in flight, and the bounds of one. */
 const FETCH_BYTES_TOTAL = 96 * 1024 * 1024
@@ -25,8 +31,9 @@ const FETCH_BYTES_MIN = 256 * 1024
 const MEMORY_BYTES_MAX = 512 * 1024 * 1024
 /** A throttled link fetches the bytes of this many seconds at a time. */
 const THROTTLE_WINDOW_SECONDS = 0.5
-/** The partitions of one link that a broker compares with their source at a time. Each can need 64 MiB. */
-const COMPARISONS_MAX = 2
+/** The partitions of one link that a broker compares with their source at a time. A large one can need 64 MiB. */
+const COMPARISONS_MAX = 16
+const LARGE_COMPARISONS_MAX = 2
 const TOPICS_PER_REQUEST = 100
 /** The minimum time between two lookups of the source's leaders. */
 const LOOKUP_INTERVAL_MS = 20
@@ -48,7 +55,9 @@ export interface SharedFetchState {
  * a `FetchLoop` for each of those brokers.
  */
 export class SourceLink implements MirrorLink {
-  readonly #link: Link
+  readonly link: Link
+  readonly comparisons = new ByteBudget(COMPARISONS_MAX)
+  readonly largeComparisons = new ByteBudget(LARGE_COMPARISONS_MAX)
   readonly #dependencies: MirrorDependencies
   readonly #shared: SharedFetchState
   readonly #unrouted = new Set<MirrorPartition>()
@@ -56,14 +65,13 @@ export class SourceLink implements MirrorLink {
   readonly #closed = new AbortController()
   readonly #wakeup = new Wakeup()
   readonly #memory = new ByteAccount(MEMORY_BYTES_MAX)
-  readonly #comparisons = new ByteBudget(COMPARISONS_MAX)
   #cluster: Cluster | null = null
   readonly #throttle: RateThrottle
   /** The monotonic time until which the loops need the whole throttle, because they are behind. */
   #behindUntilMs = 0
 
   constructor(link: Link, dependencies: MirrorDependencies, shared: SharedFetchState) {
-    this.#link = link
+    this.link = link
     this.#dependencies = dependencies
     this.#shared = shared
     const rate = link.bytesPerSecondMax ?? Number.POSITIVE_INFINITY
@@ -75,34 +83,42 @@ export class SourceLink implements MirrorLink {
 
   /** Copies a partition until it is finished. */
   add(partition: MirrorPartition): void {
-    partition.link = this
     this.#unrouted.add(partition)
     this.#wakeup.wake()
   }
 
-  verify(partition: MirrorPartition, onStart: () => void): Promise<Difference | null> {
+  async rangeOf(address: TopicPartition): Promise<OffsetRange> {
+    const [starts, ends] = await resolveOffsetRanges(await this.#open(), [address], READ_COMMITTED)
+    const key = partitionKey(address.topic, address.partition)
+    return [starts.get(key)!, ends.get(key)!]
+  }
+
+  async read(address: TopicPartition, offset: number, bytesMax: number): Promise<FetchOutcome> {
     const { environment } = this.#dependencies
     const { admit, onFetched } = this.#fetchContext()
-    const read = async (offset: number, bytesMax: number) => {
-      // A comparison that delays the copy causes the next gap, and thus the next comparison.
-      while (environment.monotonicMs() < this.#behindUntilMs && !partition.isFinished)
-        await sleep(environment, THROTTLE_WINDOW_SECONDS * 1000)
-      const admittedBytes = await admit()
-      if (partition.route === null) throw new Error("the source's leader is unknown")
-      // The loop's connection is busy with a request that waits for records.
-      const connection = await this.#cluster!.connection(partition.route.nodeId, 'fetch:1')
-      const outcome = await fetchOnce(connection, partition, offset, Math.min(bytesMax, admittedBytes))
-      onFetched(outcome.bytes.length, false)
-      return outcome
-    }
-    return this.#comparisons.run(1, () => {
-      onStart()
-      return verifyMirror(partition, read, environment)
-    })
+    // A comparison that delays the copy causes the next gap, and thus the next comparison.
+    while (environment.monotonicMs() < this.#behindUntilMs)
+      await sleep(environment, THROTTLE_WINDOW_SECONDS * 1000)
+    const limits = withoutWait(Math.min(bytesMax, await admit()), READ_COMMITTED)
+    // The loop's connection is busy with a request that waits for records.
+    const outcome = await fetchPartition(await this.#open(), address, offset, limits, 'fetch:1')
+    onFetched(outcome.bytes.length, false)
+    return outcome
+  }
+
+  async #open(): Promise<Cluster> {
+    const dependencies = this.#dependencies
+    const opened =
+      this.#cluster ??
+      (await openSourceCluster(this.link, dependencies.keyring, dependencies, { memory: this.#memory }))
+    // A comparison and the lookup of leaders can connect at the same time.
+    this.#cluster ??= opened
+    if (opened !== this.#cluster || this.#closed.signal.aborted) opened.close()
+    return this.#cluster
   }
 
   onSkipped(count: number): void {
-    addTo(this.#shared.skippedCounts, this.#link.name, count)
+    addTo(this.#shared.skippedCounts, this.link.name, count)
   }
 
   close(): void {
@@ -119,16 +135,16 @@ export class SourceLink implements MirrorLink {
       const due: MirrorPartition[] = []
       let nextMs = Number.POSITIVE_INFINITY
       for (const partition of this.#unrouted) {
-        if (partition.isFinished) this.#unrouted.delete(partition)
-        else if (partition.retryAtMs <= nowMs) due.push(partition)
-        else nextMs = Math.min(nextMs, partition.retryAtMs)
+        const { phase } = partition
+        if (phase.name !== 'unrouted') this.#unrouted.delete(partition)
+        else if (phase.retryAtMs <= nowMs) due.push(partition)
+        else nextMs = Math.min(nextMs, phase.retryAtMs)
       }
       if (due.length > 0) await this.#route(due)
       else if (this.#unrouted.size === 0) await this.#wakeup.wait()
       else await this.#wakeup.waitAtMost(environment, nextMs - nowMs)
       await sleep(environment, LOOKUP_INTERVAL_MS, signal)
     }
-    this.#cluster?.close()
   }
 
   /** A Kafka leader that is cut off from its cluster keeps serving fetches. Only another broker knows of its successor. */
@@ -179,12 +195,10 @@ export class SourceLink implements MirrorLink {
   async #route(partitions: readonly MirrorPartition[]): Promise<void> {
     const byTopic = groupBy(partitions, ({ mirror }) => mirror!.topic)
     try {
-      this.#cluster ??= await openSourceCluster(this.#link, this.#dependencies.keyring, this.#dependencies, {
-        memory: this.#memory,
-      })
+      const cluster = await this.#open()
       for (const names of chunksOf([...byTopic.keys()], TOPICS_PER_REQUEST)) {
         if (this.#closed.signal.aborted) return
-        const found = new Map((await this.#cluster.describeTopics(names)).map((topic) => [topic.name, topic]))
+        const found = new Map((await cluster.describeTopics(names)).map((topic) => [topic.name, topic]))
         for (const name of names) {
           let topic: TopicMetadata | undefined
           for (const partition of byTopic.get(name)!) {
@@ -218,7 +232,9 @@ export class SourceLink implements MirrorLink {
       throw new Error(`the source has no leader for ${name} [${index}]`)
     const nodeId = found.leaderId
     const confirmedMs = found.replicas.length > 1 ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY
-    partition.route = { nodeId, leaderEpoch: found.leaderEpoch, topicId: id, confirmedMs }
+    // Comparisons must read the same leader.
+    this.#cluster!.invalidateTopic(name)
+    partition.setRoute({ nodeId, leaderEpoch: found.leaderEpoch, topicId: id, confirmedMs })
     this.#unrouted.delete(partition)
     const running = this.#loops.get(nodeId)
     const loop = running ?? new FetchLoop(nodeId, this.#fetchContext())
@@ -242,9 +258,10 @@ export class SourceLink implements MirrorLink {
   #fetchContext(): FetchContext {
     const { environment } = this.#dependencies
     const { signal } = this.#closed
-    const { name, bytesPerSecondMax = Number.POSITIVE_INFINITY } = this.#link
+    const { name, bytesPerSecondMax = Number.POSITIVE_INFINITY } = this.link
     const { buffers, fetchedBytes } = this.#shared
     return {
+      link: this,
       environment,
       buffers,
       memory: this.#memory,
