@@ -1,8 +1,12 @@
 import { randomUUID } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { describe, expect, it, onTestFinished, type TestContext } from 'vitest'
-import { prepareKafka, startKafka } from '../../bench/systems/kafka.ts'
+import { describe, expect, it, onTestFinished, type TestContext, vi } from 'vitest'
+import { kafka as apacheKafka, prepareKafka, startKafka } from '../../bench/systems/kafka.ts'
+import { createTopic } from '../../src/kafka-client/admin/topic-admin.ts'
+import { Cluster } from '../../src/kafka-client/cluster.ts'
+import { offsetsAt, READ_UNREPLICATED } from '../../src/kafka-client/consume/offset-lookup.ts'
+import { Producer } from '../../src/kafka-client/produce/producer.ts'
 import { startBroker } from '../support/brokers/broker-process.ts'
 import {
   DownloadError,
@@ -184,6 +188,7 @@ describe.skipIf(java.missing || go.missing)(`migration with ${java.title} and ${
     await Promise.all([onKafka.output('kept', STOPPED), onKafka.output('wiped', STOPPED)])
     await Promise.all([before.pipeline.exited, before.consumer.waitFor('stdout', hasLines(PARTIAL))])
     expect(await link('resume kafka')).toMatch(/exit code 0$/)
+    expect(await link('promote kafka --dry-run')).toMatch(/exit code 0$/)
     const [consumed] = await Promise.all(Object.values(before).map(stop))
     expect(consumed!.length).toBeLessThan(STOPPED)
     await onKafka.produce(STOPPED, PROMOTED)
@@ -198,6 +203,47 @@ describe.skipIf(java.missing || go.missing)(`migration with ${java.title} and ${
     await after.consumer.waitFor('stdout', hasLines(TOTAL - consumed!.length))
     const [consumedAfter] = await Promise.all(Object.values(after).map(stop))
     expect(sortedNumbers([...consumed!, ...consumedAfter!])).toEqual(NUMBERS)
+    expect(await link('verify kafka')).toMatch(/^verified link kafka: .* and 4 groups.*exit code 0$/s)
     expect(await link('remove kafka')).toMatch(/exit code 0$/)
+  })
+})
+
+describe.skipIf(java.missing)('a Kafka partition below min.insync.replicas', () => {
+  it('hides acknowledged records, and so blocks a promotion', { timeout: 600_000 }, async ({ skip }) => {
+    const unavailable = await prepareKafka()
+    if (unavailable !== null) skip(unavailable)
+    const nodes = await apacheKafka().startCluster!(testDirectory(), 3)
+    onTestFinished(async () => void (await Promise.all(nodes.map((node) => node.kill()))))
+    const http = `127.0.0.1:${(await freePorts(1))[0]}`
+    const broker = await startBroker({ settings: { 'http.listener': http } })
+    onTestFinished(async () => void (await broker.stop()))
+    const link = (line: string) => millrace(`link ${line} --http ${http}`)
+    const source = await Cluster.open({ bootstrap: nodes.map(({ port }) => ({ host: '127.0.0.1', port })) })
+    onTestFinished(() => source.close())
+    const configs = { 'min.insync.replicas': '3' }
+    await createTopic(source, { name: 'clicks', partitions: 1, replicationFactor: 3, configs })
+    const producer = new Producer(source, { acks: 1 })
+    const write = () => producer.send('clicks', { key: null, value: Buffer.from('click') })
+    await write()
+    const bootstrap = nodes.map((node) => node.bootstrap)
+    expect(await link(`add kafka --from ${bootstrap} --topics clicks`)).toMatch(/exit code 0$/)
+    expect(await link('verify kafka')).toMatch(/exit code 0$/)
+
+    // The node IDs start at 1, so this is the next node.
+    await nodes[(await source.leader('clicks', 0)) % 3]!.stop()
+    await write()
+    await producer.close()
+    const endOf = async (visibility: Parameters<typeof offsetsAt>[3]) => [
+      ...(
+        await offsetsAt(source, [{ topic: 'clicks', partition: 0 }], { kind: 'latest' }, visibility)
+      ).values(),
+    ]
+    expect([await endOf(0), await endOf(READ_UNREPLICATED)]).toEqual([[1], [2]])
+    const isRefused = async () =>
+      expect(await link('promote kafka --timeout 0s')).toMatch(
+        /fewer in-sync .* still writing .*exit code 1$/s,
+      )
+    await vi.waitFor(isRefused, { timeout: WAIT_MS })
+    expect(await link('failover kafka')).toMatch(/lost an unknown amount of records.*exit code 0$/s)
   })
 })
