@@ -59,7 +59,7 @@ async function firstOffsetOf({ api }: LinkedCluster): Promise<number> {
 /** Lets the local cleaner remove records from the middle of a log, of which no link learns. */
 async function loseRecords(cluster: LinkedCluster, roll: () => Promise<unknown> = async () => {}) {
   const setPolicy = (value: string) =>
-    alterConfigs(cluster.kafka, { kind: 'topic', name: 'orders' }, [['cleanup.policy', value]])
+    alterConfigs(cluster.kafka, { kind: 'topic', name: 'orders' }, new Map([['cleanup.policy', value]]))
   await setPolicy('compact')
   await eventually(async () => {
     await roll()
@@ -122,7 +122,7 @@ describe('a source that is not quiet', () => {
     })
     isShrunk = true
     expect(await b.link(`${PROMOTE} --dry-run`)).toMatchObject({ exitCode: 0 })
-    await alterConfigs(a.kafka, { kind: 'topic', name: 'orders' }, [['min.insync.replicas', '2']])
+    await alterConfigs(a.kafka, { kind: 'topic', name: 'orders' }, new Map([['min.insync.replicas', '2']]))
     expect(await b.link(`${PROMOTE} --timeout 0s`)).toMatchObject(failure(/fewer in-sync replicas/))
     expect(await b.link('failover l')).toMatchObject(success(/lost an unknown amount of records/))
   })
