@@ -3,6 +3,7 @@ import { createClient } from '../../sdk/javascript/src/client.ts'
 import { MemoryBroker } from '../support/brokers/memory-broker.ts'
 import { MARKUP, useBrowser } from '../support/browser/console-page.ts'
 import { batchOf, createTopics, produce } from '../support/clients/kafka-request-helpers.ts'
+import { LinkedCluster } from '../support/fixtures/linked-cluster.ts'
 
 const open = useBrowser()
 let source: MemoryBroker
@@ -55,4 +56,26 @@ test('shows on every page that the cluster is fenced', async () => {
   await ui.see('This cluster is fenced')
   await ui.see(`drill ${MARKUP}`)
   await ui.audit('fenced')
+})
+
+test('grants the write rules of a link after a failover', async () => {
+  const settings = {
+    'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    'super.users': 'User:ANONYMOUS',
+  }
+  const [a, b] = await Promise.all([LinkedCluster.start({ settings }), LinkedCluster.start({ settings })])
+  await a.create('orders')
+  const rule = {
+    principal: 'User:ann',
+    permission: 'allow',
+    operation: 'write',
+    type: 'topic',
+    name: 'orders',
+  }
+  await a.api.call('POST', '/v1/access/rules', { rules: [{ ...rule, pattern: 'literal' }] })
+  await b.mirror(a, '--topics * --acls')
+  const ui = await open(b.api.httpUrl, 'links/l')
+  await ui.act('Fail over', { 'Type l to confirm': 'l' })
+  expect(await ui.act('Grant writes')).toBe('millrace link promote l --grant-writes')
+  expect((await b.api.call('GET', '/v1/access/rules')).body['rules']).toMatchObject([rule])
 })

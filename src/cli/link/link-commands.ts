@@ -33,6 +33,7 @@ interface PromoteOptions {
   readonly timeout: number
   readonly quietPeriod?: number
   readonly dryRun?: boolean
+  readonly grantWrites?: boolean
 }
 
 interface RepairOptions {
@@ -185,12 +186,25 @@ async function linkDescribe(
   await output.data(data, lines.join('\n'))
 }
 
+/** Lists the rules that an attempt has granted and, after the last attempt, those that are still pending. */
+function reportWriteRules({ output }: HttpContext, { write_rules, is_complete }: LinkPromotion): void {
+  const rules = write_rules.filter(({ is_granted }) => is_granted || is_complete)
+  for (const { topic, principal, host, is_granted } of rules) {
+    const rule = `write on topic ${topic} for ${principal}${host === '*' ? '' : ` from ${host}`}`
+    output.info(escapeControlChars(`${is_granted ? 'granted' : 'pending'}: ${rule}`))
+  }
+  if (rules.some(({ is_granted }) => !is_granted))
+    output.info(
+      'warning: pending rules allow no writes: to grant them, promote or fail over with --grant-writes, now or later',
+    )
+}
+
 /** Implements `link promote` and `link failover`. Each request is one attempt, and is safe to repeat. */
 async function linkSwitch(
   context: HttpContext,
   action: 'promote' | 'failover',
   name: string,
-  { topics, timeout, quietPeriod, dryRun }: PromoteOptions,
+  { topics, timeout, quietPeriod, dryRun, grantWrites }: PromoteOptions,
 ): Promise<void> {
   const { io, output, http } = context
   const deadlineMs = io.environment.monotonicMs() + timeout
@@ -198,6 +212,7 @@ async function linkSwitch(
     ...(topics && { topics }),
     ...(quietPeriod !== undefined && { quiet_ms: quietPeriod }),
     ...(dryRun && { dry_run: true }),
+    ...(grantWrites && { grant_writes: true }),
   }
   /** Only the first response of a failover has the state from before it. */
   let first: LinkPromotion | undefined
@@ -212,6 +227,7 @@ async function linkSwitch(
     if (response === undefined) continue
     const { data } = response
     first ??= data
+    reportWriteRules(context, data)
     if (data.is_complete) {
       const {
         topics: lastKnown,
@@ -325,6 +341,7 @@ async function linkRepair(
 function withSwitchOptions(command: CliCommand): CliCommand {
   return command
     .option('--topics <topic,...>', TOPICS_HELP, splitList)
+    .option('--grant-writes', 'grant the write ACLs that the link has copied; also works after the switch')
     .addOption(
       new Option('--timeout <duration>', 'maximum time to wait')
         .argParser(parseDurationMs)

@@ -1,14 +1,18 @@
-import { expect, it, onTestFinished, vi } from 'vitest'
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { MetadataSecurityStore } from '../../../src/broker/auth/metadata-security-store.ts'
 import { LINK_DEFINITION, linkOf } from '../../../src/broker/metadata/links.ts'
 import { alterConfigsCommand } from '../../../src/broker/metadata/metadata-command.ts'
-import { WRITE_HOLD_MS } from '../../../src/broker/mirror/control/acl-sync.ts'
 import { mirrorOf } from '../../../src/broker/options/mirror-configs.ts'
 import { Cluster } from '../../../src/kafka-client/cluster.ts'
 import type { Operation } from '../../../src/model/security/access-control.ts'
 import { AclAuthorizer } from '../../../src/security/acl/acl-authorizer.ts'
+import { AuditLog } from '../../../src/security/audit/audit-log.ts'
 import { passwordOf } from '../../support/brokers/multi-auth-broker.ts'
-import { eventually, FAST_SYNC, LinkedCluster } from '../../support/fixtures/linked-cluster.ts'
+import { runCli } from '../../support/clients/run-cli.ts'
+import { eventually, LinkedCluster } from '../../support/fixtures/linked-cluster.ts'
+import { testDirectory } from '../../support/runtime/test-directory.ts'
 
 const LOGIN = { mechanism: 'scram-sha-256', username: 'admin', password: passwordOf('admin') }
 const OPEN = { 'allow.everyone.if.no.acl.found': 'true' }
@@ -211,46 +215,136 @@ it('removes the copies of a group that the link excludes', async () => {
   )
 })
 
-it.each([
-  ['deletes the allow rule', (a: LinkedCluster) => revoke(a, 'User:ann allow write orders')],
-  ['adds a deny rule', (a: LinkedCluster) => grant(a, 'User:* deny write *')],
-  ['revokes the role', (a: LinkedCluster) => call(a, 'DELETE', 'access/roles/writers/members/bob')],
-])('keeps the producers of a promoted topic if the operator %s at the source', async (_, stopWrites) => {
+/** Links two clusters with the topics `orders` and `other`, to which ann and bob may write, and eve may not. */
+async function linkWithProducers() {
   const [a, b] = await start()
-  await a.create('orders', 1)
-  await addRole(a, 'writers', 'bob')
-  await grant(
-    a,
-    'User:ann allow write orders',
-    'Role:writers allow write orders',
-    'User:eve allow read orders',
-  )
+  await Promise.all([a.create('orders', 1), a.create('other', 1)])
+  await addRole(a, 'staff', 'bob', 'eve')
+  await grant(a, 'User:ann allow write *', 'Role:staff allow all *', 'User:eve deny write *')
   await link(a, b)
-  await stopWrites(a)
-  await revoke(a, 'User:eve allow read orders')
-  await b.expectProblem('orders', /has revoked write/)
-  expect(JSON.stringify(await promote(b))).toContain('has revoked write')
-  expect([usersWith(b, 'write', 'orders'), usersWith(b, 'read', 'orders')]).toEqual([['ann', 'bob'], []])
+  return [a, b] as const
+}
+
+const commandConfig = join(testDirectory(), 'client.properties')
+beforeAll(() =>
+  writeFile(
+    commandConfig,
+    `security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=admin\nsasl.password=${LOGIN.password}\n`,
+  ),
+)
+
+/** Runs `millrace link ARGS` as the super user, and resolves to its output. */
+async function runLink({ api }: LinkedCluster, args: string): Promise<string> {
+  const { port, httpUrl } = api.brokers[0]!
+  const { exitCode, out, notes } = await runCli(
+    port,
+    `link ${args} --http ${httpUrl} --command-config ${commandConfig}`,
+  )
+  expect(exitCode, notes.join()).toBe(0)
+  return [...notes, out].join('\n')
+}
+
+const writers = (cluster: LinkedCluster) =>
+  ['orders', 'other'].map((topic) => usersWith(cluster, 'write', topic).join())
+
+it('lists the write rules at a promotion, and grants them only on request, also afterwards', async () => {
+  const [, b] = await linkWithProducers()
+  expect([writers(b), usersWith(b, 'delete', 'orders')]).toEqual([
+    ['', ''],
+    ['bob', 'eve'],
+  ])
+  expect(await runLink(b, 'promote l --dry-run --grant-writes')).toContain(
+    'pending: write on topic orders for User:ann',
+  )
+  expect(await runLink(b, 'promote l --quiet-period 0s')).toMatch(
+    /pending: write on topic other for Role:staff@l.*--grant-writes/s,
+  )
+  expect(writers(b)).toEqual(['', ''])
+  await revoke(b, 'Pending:User:ann allow write other')
+  await grant(b, 'Pending:User:ann allow write other')
+  expect(await runLink(b, 'promote l --grant-writes')).toContain(
+    'granted: write on topic orders for User:ann',
+  )
+  expect(writers(b)).toEqual(['ann,bob', 'bob'])
+  await revoke(b, 'User:ann allow write orders')
+  expect(await call(b, 'POST', 'links/l/promote', { grant_writes: true })).toMatchObject({ write_rules: [] })
+  expect(writers(b)).toEqual(['bob', 'bob'])
 })
 
-it('revokes write once the source shows that the topic is still in use', async () => {
-  let aheadMs = 0
-  const environment = { ...FAST_SYNC, monotonicMs: () => FAST_SYNC.monotonicMs() + aheadMs }
-  const [a, b] = await start({}, { dependencies: { environment } })
+it('grants the writes of the last sync in a failover, without the source and after a restart', async () => {
+  const [a, b] = await linkWithProducers()
+  await revoke(a, 'User:ann allow write *')
+  await b.nextRound()
+  await a.api.stop()
+  await b.api.brokers[0]!.restart()
+  const options = { superUsers: new Set<string>(), isAllowedIfNoAcl: false }
+  authorizers.set(b, new AclAuthorizer(new MetadataSecurityStore(metadataOf(b)), options))
+  const audited = vi.spyOn(AuditLog.prototype, 'recordChange')
+  onTestFinished(() => audited.mockRestore())
+  const request = { grant_writes: true }
+  await grant(b, 'User:alice allow all *')
+  expect(await b.api.call('POST', '/v1/links/l/failover', request, 'alice')).toMatchObject({ status: 403 })
+  await call(b, 'POST', 'links/l/failover', { topics: ['orders'] })
+  expect(await call(b, 'POST', 'links/l/failover', { ...request, topics: ['orders'] })).toMatchObject({
+    write_rules: [{ topic: 'orders', principal: 'Role:staff@l', host: '*', is_granted: true }],
+  })
+  expect(writers(b)).toEqual(['bob', ''])
+  expect(audited).toHaveBeenCalledWith(expect.objectContaining({ listenerName: 'HTTP' }), 'GrantLinkWrites', [
+    'l',
+    'topic|literal|Role:staff@l|*|orders|allow|write',
+  ])
+})
+
+it('grants nothing for a promotion that is not complete', async () => {
+  const [a, b] = await linkWithProducers()
+  await a.api.stop()
+  await b.expectStatus({ mirror_topics: [{ state: 'unavailable' }, { state: 'unavailable' }] })
+  expect(await call(b, 'POST', 'links/l/promote', { grant_writes: true })).toMatchObject({
+    is_complete: false,
+  })
+  expect(writers(b)).toEqual(['', ''])
+})
+
+it.each([
+  [
+    'deletes the allow rules',
+    /no ACL allows producers/,
+    async (a: LinkedCluster) => {
+      for (const acl of ['User:ann allow write *', 'Role:staff allow all *']) await revoke(a, acl)
+    },
+  ],
+  [
+    'adds deny rules',
+    /can lock out/,
+    (a: LinkedCluster) => grant(a, 'User:ann deny write *', 'Role:staff deny write *'),
+  ],
+])(
+  'follows the source, and warns, if the operator %s to stop the producers',
+  async (_, warning, stopWrites) => {
+    const [a, b] = await linkWithProducers()
+    await stopWrites(a)
+    expect(await runLink(b, 'promote l --quiet-period 0s --grant-writes')).toMatch(warning)
+    expect(writers(b)).toEqual(['', ''])
+  },
+)
+
+it('keeps the write rules if the operator ends the copy of ACLs before stopping the producers', async () => {
+  const [a, b] = await linkWithProducers()
+  await runLink(b, 'alter l --no-acls')
+  await revoke(a, 'User:ann allow write *')
+  await grant(a, 'Role:staff deny write *')
+  await runLink(b, 'promote l --quiet-period 0s --grant-writes')
+  expect(writers(b)).toEqual(['ann,bob', 'ann,bob'])
+})
+
+it('grants writes in a cluster that is fenced for a failback', async () => {
+  const [a, b] = await start()
   await a.create('orders', 1)
-  await grant(a, 'User:ann allow write orders', 'User:eve allow write orders')
+  await grant(a, 'User:ann allow write orders')
+  await call(b, 'PUT', 'cluster/fence', { reason: 'failback', allow_links: true })
   await link(a, b)
-  await revoke(a, 'User:eve allow write orders')
-  await b.expectProblem('orders', /revoked write from User:eve/)
-  await a.produce('orders')
-  await b.expectStatus({ mirror_topics: [{ partitions: [{ end_offset: 2 }] }] })
-  aheadMs = WRITE_HOLD_MS + 1
-  // After the jump, the end of the source is unknown until its next response.
-  await b.expectStatus({ lag_records: 0 })
-  for (let round = 0; round < 3; round++) await b.nextRound()
-  expect(usersWith(b, 'write', 'orders')).toEqual(['ann', 'eve'])
-  await a.produce('orders')
-  await eventually(async () => expect(usersWith(b, 'write', 'orders')).toEqual(['ann']))
+  await runLink(b, 'promote l --quiet-period 0s --grant-writes')
+  expect(usersWith(b, 'write', 'orders')).toEqual(['ann'])
 })
 
 it("does not give a mirror's records to the users of a new source topic with its name", async () => {
@@ -291,29 +385,6 @@ it('has the deny rules before it attaches a topic', async () => {
   })
   await link(a, b, true)
   expect([...readers]).toEqual(['ann,bob'])
-})
-
-it('revokes write in a failover if the topic has stayed in use, and reports it otherwise', async () => {
-  const [a, b] = await start()
-  await Promise.all([a.create('busy', 1), a.create('idle', 1)])
-  await grant(a, 'User:ann allow write *', 'User:eve allow write *')
-  await link(a, b)
-  await b.expectStatus({ lag_records: 0 })
-  await revoke(a, 'User:eve allow write *')
-  for (let round = 0; round < 2; round++) await b.nextRound()
-  await a.produce('busy')
-  await b.expectStatus({ mirror_topics: [{ partitions: [{ end_offset: 2 }] }, {}] })
-  await b.nextRound()
-  await a.api.stop()
-  await b.expectProblem('l', /failed to copy ACLs/)
-  const { problems } = await call(b, 'POST', 'links/l/failover', {})
-  expect
-    .soft([usersWith(b, 'write', 'busy'), usersWith(b, 'write', 'idle')])
-    .toEqual([['ann'], ['ann', 'eve']])
-  expect(problems).toMatchObject([
-    { message: expect.stringContaining('ACLs') },
-    { name: 'idle', message: expect.stringContaining('revoked write from User:eve') },
-  ])
 })
 
 it('reports an outage that starts while a round lists the groups', async () => {

@@ -58,7 +58,7 @@ async function listAcls({ api }: LinkedCluster): Promise<string[]> {
   return rules
     .map(
       ({ principal, permission, operation, type, name, pattern }) =>
-        `${principal.slice(5)} ${permission} ${operation} ${type} ${name}${pattern === 'prefixed' ? '*' : ''}`,
+        `${principal.replace('User:', '')} ${permission} ${operation} ${type} ${name}${pattern === 'prefixed' ? '*' : ''}`,
     )
     .sort()
 }
@@ -237,7 +237,7 @@ it('copies ACLs only for its topics and groups, and deletes only its own copies'
     'eve deny read topic a.orders',
   ]
   const expectAcls = (acls: string[]) => eventually(async () => expect(await listAcls(b)).toEqual(acls))
-  await expectAcls(['bob allow read topic a.orders', ...expected])
+  await expectAcls(['Pending:bob allow write topic a.orders', 'bob allow read topic a.orders', ...expected])
   await revoke(a, 'bob allow write topic orders')
   await revoke(a, 'bob allow read topic *')
   await expectAcls(expected)

@@ -13,7 +13,8 @@ function ruleOf(text: string): Rule {
   const [permission, operation, name] = text.split(' ') as [Rule['permission'], AclOperation, string]
   return { permission, operation, principal: name.includes(':') ? name : `User:${name}`, host: '*' }
 }
-const textOf = (rule: Rule) => `${rule.permission} ${rule.operation} ${rule.principal.replace('User:', '')}`
+const textOf = (rule: Rule) =>
+  `${rule.isPending ? 'pending' : rule.permission} ${rule.operation} ${rule.principal.replace('User:', '')}`
 
 /** The copies on one topic, to which each round applies its plan. */
 class Mirror {
@@ -22,9 +23,9 @@ class Mirror {
   otherPrincipals = new Set<string>()
   isOpen = false
   isOpenAtSource: boolean | null = false
-  state: Target['state'] = 'holding'
+  state: Target['state'] = 'following'
 
-  round(source: readonly string[], roles: Roles = {}, releasedKey?: string) {
+  round(source: readonly string[], roles: Roles = {}) {
     const acls = source.map(ruleOf).map((rule): SourceAcl => {
       const flaw = rule.principal.startsWith('Group:') ? 'odd' : null
       return { ...rule, type: 'topic', pattern: 'literal', name: 't', flaw }
@@ -38,15 +39,20 @@ class Mirror {
     const membersOf = (role: string) => (role === 'huge' ? null : (roles[role] ?? []))
     const access = { acls, membersOf, isAllowedIfNoAcl: this.isOpenAtSource }
     const planner = new AclPlanner({ name: 'l' } as Link, access, local, this.isOpen)
-    const plan = planner.plan({ type: 'topic', name: 't', sourceName: 't', state: this.state }, releasedKey)
+    const plan = planner.plan({ type: 'topic', name: 't', sourceName: 't', state: this.state })
     this.rules = plan.wanted
-    this.roles = new Map([...planner.roles.values()].map(({ name, after }) => [name, [...after]]))
+    this.roles = new Map([...planner.roles.values()].map(({ name, wanted }) => [name, wanted]))
     const severities = planner.problems.map(({ severity }) => severity)
     return { ...plan, rules: [...new Set(plan.wanted.map(textOf))].sort(), severities }
   }
 
-  allows(user: string, operation: string): boolean {
-    return allows(this.rules, Object.fromEntries(this.roles), user, operation)
+  allows(user: string, operation: string, isGranted: boolean): boolean {
+    return allows(
+      this.rules.filter(({ isPending }) => isGranted || !isPending),
+      Object.fromEntries(this.roles),
+      user,
+      operation,
+    )
   }
 }
 
@@ -65,13 +71,13 @@ function allows(rules: readonly Rule[], roles: Roles, user: string, operation: s
 
 describe('a deny rule that cannot be copied', () => {
   it.each([
-    ['deny read Group:g', ['allow write bob']],
-    ['deny read Role:huge', ['allow write bob']],
-    ['deny read Role:taken', ['allow write bob']],
+    ['deny read Group:g', ['pending write bob']],
+    ['deny read Role:huge', ['pending write bob']],
+    ['deny read Role:taken', ['pending write bob']],
     ['deny write Group:g', ['allow read *']],
     ['deny describe Group:g', []],
     ['deny all Group:g', []],
-    ['deny alter Group:g', ['allow read *', 'allow write bob']],
+    ['deny alter Group:g', ['allow read *', 'pending write bob']],
   ])('withholds the allow rules that it limits: %s', (deny, rules) => {
     const mirror = new Mirror()
     mirror.otherPrincipals.add('Role:taken@l')
@@ -112,70 +118,7 @@ it.each([
   },
 )
 
-describe('a revocation of write', () => {
-  const WRITERS = { w: ['ann', 'bob'] }
-  it.each<[string, string[], Roles, string[], Roles]>([
-    ['a deleted allow rule', ['allow write bob'], {}, [], {}],
-    ['a deleted rule for all operations', ['allow all bob'], {}, [], {}],
-    ['a deny rule', ['allow write bob'], {}, ['allow write bob', 'deny write *'], {}],
-    ['a deny rule for all operations', ['allow all *'], {}, ['allow all *', 'deny all bob'], {}],
-    ['--producer', ['allow write bob'], {}, ['allow write bob', 'deny write bob', 'deny describe bob'], {}],
-    ["a role's deleted rule", ['allow write Role:w'], WRITERS, [], WRITERS],
-    ['leaving a role', ['allow all Role:w'], WRITERS, ['allow all Role:w'], { w: ['ann'] }],
-    [
-      'joining a role',
-      ['allow all *', 'deny all Role:w'],
-      { w: ['eve'] },
-      ['allow all *', 'deny all Role:w'],
-      { w: ['eve', 'bob'] },
-    ],
-  ])('is held until it is released: %s', (_, before, rolesBefore, after, rolesAfter) => {
-    const mirror = new Mirror()
-    mirror.round(before, rolesBefore)
-    mirror.round(after, rolesAfter)
-    const { heldKey, severities } = mirror.round(after, rolesAfter)
-    const access = () => ['write', 'describe', 'read'].map((operation) => mirror.allows('bob', operation))
-    expect([access(), severities, mirror.allows('eve', 'write') && 'w' in rolesAfter]).toEqual([
-      [true, true, false],
-      ['warning'],
-      false,
-    ])
-    expect(mirror.round(after, rolesAfter, heldKey!).severities).toEqual([])
-    expect(mirror.allows('bob', 'write')).toBe(false)
-  })
-
-  it('gives nothing to a denied user who joins a role', () => {
-    const mirror = new Mirror()
-    mirror.round(['allow all Role:w'], WRITERS)
-    mirror.round(['allow all Role:w', 'deny write eve'], { w: [...WRITERS.w, 'eve'] })
-    expect([mirror.allows('eve', 'write'), mirror.allows('bob', 'write')]).toEqual([false, true])
-  })
-
-  it('gives nothing to a user who leaves a denied role', () => {
-    const mirror = new Mirror()
-    mirror.round(['allow write *', 'deny write Role:banned'], { banned: ['eve'] })
-    mirror.round([])
-    expect([mirror.allows('eve', 'write'), mirror.allows('bob', 'write')]).toEqual([false, true])
-  })
-
-  it("does not keep another user's deleted deny rule", () => {
-    const mirror = new Mirror()
-    mirror.round(['allow write ann', 'allow write bob', 'deny all bob'])
-    mirror.round(['allow write bob'])
-    expect(mirror.allows('bob', 'write')).toBe(true)
-  })
-
-  it('is none if the user keeps the permission through a role', () => {
-    const mirror = new Mirror()
-    mirror.round(['allow write bob'])
-    expect(mirror.round(['allow write Role:w'], WRITERS)).toMatchObject({
-      rules: ['allow write Role:w@l'],
-      heldKey: null,
-    })
-  })
-})
-
-it('never grants more than the source, except write to a user who had it, after any change of rules and roles', () => {
+it('allows no write before the grant, and never more than the source, after any change of rules and roles', () => {
   const random = seededRandom(1)
   const pick = <Item>(items: readonly Item[]) => items[Math.floor(random() * items.length)]!
   const users = ['ann', 'bob', 'eve']
@@ -187,16 +130,18 @@ it('never grants more than the source, except write to a user who had it, after 
     const roles = { r: ['ann', 'bob'], s: ['bob', 'eve'], g: ['eve'] }
     let source: string[] = []
     for (let step = 0; step < 6; step++) {
-      const writers = users.filter((user) => mirror.allows(user, 'write'))
       source = [...source.filter(() => random() < 0.7), someRule(), someRule()]
       if (run % 2 === 1) roles[pick(['r', 's'] as const)] = users.filter(() => random() < 0.5)
       mirror.round(source, roles)
       for (const user of users)
         for (const operation of ['read', 'write', 'delete']) {
-          const isKept = operation === 'write' && writers.includes(user)
-          const isAllowed = isKept || allows(source.map(ruleOf), roles, user, operation)
-          if (mirror.allows(user, operation)) expect(isAllowed, `${run} ${user} ${operation}`).toBe(true)
-          else if (isKept) expect(source.join(), `${run} ${user}`).toMatch(/deny \w+ Group/)
+          const isAllowed = allows(source.map(ruleOf), roles, user, operation)
+          // The rules for a group of the source cannot be copied.
+          if (mirror.allows(user, operation, true) || !source.join().includes('Group'))
+            expect(mirror.allows(user, operation, true), `${run} ${user} ${operation}`).toBe(isAllowed)
+          expect(mirror.allows(user, operation, false)).toBe(
+            operation !== 'write' && mirror.allows(user, operation, true),
+          )
         }
     }
   }

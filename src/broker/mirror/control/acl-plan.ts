@@ -1,3 +1,4 @@
+import { assert } from '../../../base/assert.ts'
 import { addTo, getOrCreate, sumBy } from '../../../base/collections.ts'
 import type { Steps } from '../../../base/time-slice.ts'
 import type { Link } from '../../../model/broker/link.ts'
@@ -17,25 +18,22 @@ import type { SecurityStore } from '../../../security/security-store.ts'
 import {
   coversWrite,
   formatRule,
-  holdWrites,
   indexAcls,
   isAllow,
   isAmong,
   isDeny,
   overlapsAnyOf,
-  type RoleChanges,
+  PENDING_PREFIX,
   RULES_MAX,
   type Rule,
-  ruleKey,
   withoutLimitedAllows,
+  withPendingWrite,
 } from './acl-rules.ts'
 import { errorProblem, type LinkProblem, warningProblem } from './link-problem.ts'
 import { ACLS_MAX, type SourceAccess, type SourceAcl, TEXT_LENGTH_MAX } from './source-acls.ts'
 
 /** A status lists this many warnings of each kind, so that they do not displace the others. */
 const WARNINGS_MAX = 20
-/** The start of each warning about a revocation that is held back. */
-export const REVOKED = 'the source has revoked write from'
 
 /** The ACLs and roles of this cluster, from the view of one link. */
 export interface LocalAccess {
@@ -56,25 +54,26 @@ export interface Target {
   readonly sourceName: string
   /**
    * - `planned`: a topic that the link is about to create. It gets only deny rules, since a user can still take its name.
-   * - `holding`: a mirror topic, for which `holdWrites` applies. `following`: it has the rules of the source.
+   * - `following`: a mirror topic, a topic that is being attached, or a group. It has the rules of the source.
    * - `orphaned`: a mirror whose source topic is gone. The rules for its name are now about other records, so they only restrict.
    * - `dropped`: the link no longer selects it, and removes its copies.
    */
-  readonly state: 'planned' | 'holding' | 'following' | 'orphaned' | 'dropped'
+  readonly state: 'planned' | 'following' | 'orphaned' | 'dropped'
 }
 
 /** The copies that a topic or group must have. */
 export interface TargetPlan extends Target {
   readonly current: readonly Rule[]
   readonly wanted: readonly Rule[]
-  /** The allow rules in `wanted` that replace a permission which this round removes. */
-  readonly kept: readonly Rule[]
-  /** The value of `wanted` if no change is held back. */
-  readonly released: readonly Rule[]
-  /** Identifies the changes that are held back, or is null if there are none. */
-  readonly heldKey: string | null
   /** Set if the source's deny rules do not fit, so that a `planned` topic must not be created. */
   readonly isTooLarge: boolean
+}
+
+/** A role of a link, by its local name, with its members in this cluster and at the source. */
+export interface RolePlan {
+  readonly name: string
+  readonly current: readonly string[]
+  readonly wanted: readonly string[]
 }
 
 /** The value of a link's copies and roles. A user who adds the same ACL replaces it, and the ACL is then the user's. */
@@ -82,7 +81,7 @@ export function markerOf({ name, sourceClusterId }: Link): string {
   return `link ${name} ${sourceClusterId}`
 }
 
-/** Scans the security tables. Run it in a task of `LinkSync.changes`, so that the link's own entries do not change. */
+/** Scans the security tables. Outside a task of `LinkSync.changes`, only the copies of promoted topics are stable. */
 export function* readLocalAccess(tables: Pick<SecurityStore, 'entries'>, link: Link): Steps<LocalAccess> {
   const marker = markerOf(link)
   const copies = { topic: new Map<string, Rule[]>(), group: new Map<string, Rule[]>() }
@@ -96,8 +95,15 @@ export function* readLocalAccess(tables: Pick<SecurityStore, 'entries'>, link: L
       const { type, name, principal, host } = subject
       if (value !== marker) otherPrincipals.add(principal)
       if (type !== 'topic' && type !== 'group') continue
-      if (value === marker) getOrCreate(copies[type], name, () => []).push({ principal, host, ...action })
-      else others.push({ ...subject, ...action })
+      const isPending = principal.startsWith(PENDING_PREFIX)
+      const rule = {
+        ...action,
+        principal: principal.slice(isPending ? PENDING_PREFIX.length : 0),
+        host,
+        isPending,
+      }
+      if (value === marker) getOrCreate(copies[type], name, () => []).push(rule)
+      else if (!isPending) others.push({ ...subject, ...action })
     }
     yield
   }
@@ -125,7 +131,7 @@ export function* readLocalAccess(tables: Pick<SecurityStore, 'entries'>, link: L
 export class AclPlanner {
   readonly problems: LinkProblem[] = []
   /** The roles whose members are known, by local principal: the link's own, and those that a plan names. */
-  readonly roles = new Map<string, NonNullable<ReturnType<RoleChanges['get']>> & { readonly name: string }>()
+  readonly roles = new Map<string, RolePlan>()
   readonly local: LocalAccess
   readonly #link: Link
   readonly #source: SourceAccess
@@ -148,11 +154,10 @@ export class AclPlanner {
     for (const name of local.roles.keys()) this.#addRole(name.slice(0, -`@${link.name}`.length))
   }
 
-  /** @param releasedKey the `heldKey` of changes that now apply. With any further change, all are held again. */
-  plan(target: Target, releasedKey?: string): TargetPlan {
+  plan(target: Target): TargetPlan {
     const { type, name, sourceName, state } = target
     const current = this.local.copies[type].get(name) ?? []
-    const empty = { ...target, current, wanted: [], kept: [], released: [], heldKey: null, isTooLarge: false }
+    const empty = { ...target, current, wanted: [], isTooLarge: false }
     if (state === 'dropped') return empty
     const lists = this.#sourceAclsOf(type, sourceName)
     // An ACL for a principal that no client has turns off `allow.everyone.if.no.acl.found` for the resource.
@@ -172,25 +177,24 @@ export class AclPlanner {
       return { ...empty, wanted: [...current.filter(isDeny), ...closed], isTooLarge: true }
     }
     const { rules, missingDenies } = this.#translate(target, lists.flat())
-    const previous = current.filter(({ principal }) => principal !== closing.principal)
-    // Without earlier copies, the source's rules are no change.
-    const canHold = (state === 'holding' || state === 'orphaned') && previous.length > 0
-    const held = canHold ? this.#hold(target, previous, rules, releasedKey) : null
-    const kept = held?.kept ?? []
-    const mayGrant = state === 'orphaned' ? isAmong([...inherited, ...kept]) : () => state !== 'planned'
-    const copiesOf = (list: readonly Rule[]) => [
-      ...withoutLimitedAllows(list, missingDenies).filter((rule) => isDeny(rule) || mayGrant(rule)),
+    const safe = withoutLimitedAllows(rules, missingDenies)
+    const mayAllow = state === 'orphaned' ? isAmong(inherited) : () => state === 'following'
+    const copies = type === 'topic' ? safe.flatMap(withPendingWrite) : safe
+    const wanted = [
+      ...copies.filter((rule) => isDeny(rule) || mayAllow(rule)),
       ...inherited.filter(isDeny),
       ...closed,
     ]
-    const released = copiesOf(rules)
-    const wanted = held === null ? released : copiesOf(held.rules)
+    assert(
+      type === 'group' || wanted.every((rule) => isDeny(rule) || rule.isPending || !coversWrite(rule)),
+      'a link must not allow writes to a topic',
+    )
     this.#rulesLeft -= wanted.length
-    if (!isOpenAtSource) this.#reportLocalAllows(target, state === 'planned' ? rules : wanted)
-    return { ...empty, wanted, kept, released, heldKey: held?.key ?? null }
+    if (!isOpenAtSource) this.#reportLocalAllows(target, state === 'orphaned' ? wanted : safe)
+    return { ...empty, wanted }
   }
 
-  /** Warns if the producers of a topic will be denied after its promotion. */
+  /** Warns if the producers of a topic will be denied after its promotion, even when its pending rules are granted. */
   checkProducers({ type, name, wanted, state }: TargetPlan): void {
     if (type !== 'topic' || state === 'planned' || state === 'dropped') return
     const others = this.#otherAclsOf(type, name).flatMap((list) => list.slice(0, RULES_MAX))
@@ -198,10 +202,9 @@ export class AclPlanner {
     const owner = principalOfUser(this.#link.owner?.name ?? '')
     const writes = [...wanted, ...others.filter(({ principal }) => principal !== owner)].filter(coversWrite)
     const hitsProducer = overlapsAnyOf(writes.filter(isAllow))
-    // The rules that a cluster got when it stopped being the source are still there at a failback.
+    // An operator may have added it to stop the producers: at the source, or here before a failback.
     const deny = writes.find(
-      (rule) =>
-        isDeny(rule) && ('type' in rule ? hitsProducer(rule) : rule.principal === principalOfUser('*')),
+      (rule) => isDeny(rule) && !rule.principal.startsWith('Link:') && hitsProducer(rule),
     )
     if (!writes.some(isAllow))
       this.#warn('producers', type, name, "no ACL allows producers to write to it: see 'millrace acl add'")
@@ -246,31 +249,9 @@ export class AclPlanner {
     else if (members === null) flaw = "the source's roles have too many members"
     else if ([principalOfRole(name), ...members].some(({ length }) => length > TEXT_LENGTH_MAX))
       flaw = `the role or one of its members has a name of more than ${TEXT_LENGTH_MAX} characters`
-    else {
-      const after = new Set(members)
-      const left = before?.filter((user) => !after.has(user)) ?? []
-      const hasNewMembers = after.size > (before?.length ?? 0) - left.length
-      this.roles.set(principalOfRole(name), { name, before: before ?? [], after, left, hasNewMembers })
-    }
+    else this.roles.set(principalOfRole(name), { name, current: before ?? [], wanted: members })
     this.#roleFlaws.set(role, flaw)
     return flaw
-  }
-
-  #hold({ type, name }: Target, current: readonly Rule[], wanted: readonly Rule[], releasedKey?: string) {
-    const held = holdWrites(current, wanted, this.roles)
-    if (held === null) return null
-    if (held === 'too-large') {
-      this.#warn('held', type, name, `${REVOKED} too many users to keep it for a promotion`)
-      return null
-    }
-    const changes = [...held.kept, ...held.omitted]
-    const key = changes.map(ruleKey).sort().join()
-    if (key === releasedKey) return null
-    const listed = changes.slice(0, 3).map(({ principal }) => principal.slice(0, 100))
-    const principals = listed.join(', ') + (changes.length > 3 ? ` and ${changes.length - 3} more` : '')
-    const message = `${REVOKED} ${principals}. The mirror keeps it, so that these producers can continue after a promotion. To revoke it here too, use 'millrace acl'`
-    this.#warn('held', type, name, message)
-    return { ...held, key }
   }
 
   /** Reports each allow rule of this cluster that the source lacks, once. The link never changes a user's ACLs. */

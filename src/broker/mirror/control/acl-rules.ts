@@ -1,4 +1,4 @@
-import { groupBy, sumBy } from '../../../base/collections.ts'
+import { groupBy } from '../../../base/collections.ts'
 import type { Operation } from '../../../model/security/access-control.ts'
 import {
   ACL_WILDCARD,
@@ -6,34 +6,27 @@ import {
   aclFieldName,
   type ResourcePattern,
 } from '../../../security/acl/acl-binding.ts'
-import { principalOfUser, WILDCARD_PRINCIPAL } from '../../../security/acl/pattern-acls.ts'
+import { WILDCARD_PRINCIPAL } from '../../../security/acl/pattern-acls.ts'
 import { aclGrantOf, operationBitOf } from '../../../security/acl/principal-acls.ts'
 
-/* The decisions of `AclCopier` for one topic or group, without I/O. Each takes about linear time. */
+/* Operations on the rules of one topic or group. Each takes about linear time. */
 
-/** An ACL without its resource. */
-export type Rule = Omit<AclBinding, keyof ResourcePattern>
+/** An ACL without its resource. A pending one is stored, but applies to no client until an operator grants it (ADR 136). */
+export type Rule = Omit<AclBinding, keyof ResourcePattern> & { readonly isPending?: boolean }
 
-/** The members of a link's roles before and after this round, by principal. */
-export type RoleChanges = ReadonlyMap<
-  string,
-  {
-    readonly before: readonly string[]
-    readonly after: ReadonlySet<string>
-    readonly left: readonly string[]
-    readonly hasNewMembers: boolean
-  }
->
+/** Precedes the principal of a pending rule in the metadata. No client has a principal of this type. */
+export const PENDING_PREFIX = 'Pending:'
 
 /** The maximum number of ACLs that a link copies for one topic or group. */
 export const RULES_MAX = 5_000
 
-/** The operations on a topic that a producer does not need. */
-const NOT_FOR_PRODUCERS: readonly Operation[] = [
+/** The operations on a topic, except `write`. */
+const OTHER_OPERATIONS: readonly Operation[] = [
   'read',
   'create',
   'delete',
   'alter',
+  'describe',
   'describe-configs',
   'alter-configs',
 ]
@@ -42,9 +35,15 @@ export const isAllow = ({ permission }: Rule) => permission === 'allow'
 export const isDeny = ({ permission }: Rule) => permission === 'deny'
 export const coversWrite = ({ operation }: Rule) => operation === 'write' || operation === 'all'
 
+/** Returns the ACL that stores a rule for one topic or group. */
+export function aclOf(type: AclBinding['type'], name: string, { isPending, ...rule }: Rule): AclBinding {
+  const principal = isPending ? PENDING_PREFIX + rule.principal : rule.principal
+  return { ...rule, principal, type, pattern: 'literal', name }
+}
+
 /** Identifies a rule among those of one resource. */
-export function ruleKey({ permission, operation, principal, host }: Rule): string {
-  return `${permission} ${operation} ${host.length} ${host} ${principal}`
+function ruleKey({ permission, operation, principal, host, isPending = false }: Rule): string {
+  return `${isPending} ${permission} ${operation} ${host.length} ${host} ${principal}`
 }
 
 /** Returns whether a rule equals one of `rules`. */
@@ -111,100 +110,9 @@ export function withoutLimitedAllows(rules: readonly Rule[], missingDenies: read
   return rules.filter((rule) => isDeny(rule) || !isLimited(rule))
 }
 
-/** The rules of a mirror topic that follow the source, except that no producer loses `write`. */
-interface HeldWrites {
-  readonly rules: readonly Rule[]
-  /** The allow rules that only the mirror has. */
-  readonly kept: readonly Rule[]
-  /** The deny rules that only the source has. */
-  readonly omitted: readonly Rule[]
-}
-
-/**
- * Holds back each change that takes `write` from a user: a deleted allow rule, a new deny rule, or a change of a role's
- * members. An operator makes such changes to stop the producers before a switch. All other operations follow at once.
- * Applying it again to its own result changes nothing, so it needs no memory of earlier rounds.
- * @param current the link's copies on the topic
- * @param wanted the copies that would equal the source
- * @returns null if no user loses `write`, and `too-large` if holding needs more than `RULES_MAX` rules
- */
-export function holdWrites(
-  current: readonly Rule[],
-  wanted: readonly Rule[],
-  roles: RoleChanges,
-): HeldWrites | 'too-large' | null {
-  let rulesLeft = RULES_MAX
-  // The copy of a role always follows the source, so its former members get rules of their own.
-  const forEach = (users: readonly string[], rule: Rule): Rule[] => {
-    rulesLeft -= users.length
-    const rules = rulesLeft < 0 ? [] : users.map((user) => ({ ...rule, principal: principalOfUser(user) }))
-    // A member with the name * is not every user.
-    return rules.filter((each) => isDeny(each) || each.principal !== WILDCARD_PRINCIPAL)
-  }
-  const oldAllows = current.filter((rule) => isAllow(rule) && coversWrite(rule)).map(asWrite)
-  // A producer also needs `describe`, which `kafka-acls.sh --producer` denies together with `write`.
-  const oldDenies = current
-    .filter(isDeny)
-    .flatMap((rule) => withOperations(rule, ['write', 'describe']))
-    .flatMap((rule) => {
-      const role = roles.get(rule.principal)
-      return role?.hasNewMembers ? forEach(role.before, rule) : [rule, ...forEach(role?.left ?? [], rule)]
-    })
-  const isOld = isAmong([...oldAllows, ...oldDenies])
-  // For a new member of a role, its old rules are new too.
-  const isNew = (rule: Rule) =>
-    coversWrite(rule) && (roles.get(rule.principal)?.hasNewMembers || !isOld(asWrite(rule)))
-  const hitsProducer = overlapsAnyOf(oldAllows)
-  // `deny all` for a user without `write` is a ban. `deny write` can also hit a producer that has a local allow rule.
-  const omitted = wanted.filter(
-    (rule) => isDeny(rule) && isNew(rule) && (rule.operation === 'write' || hitsProducer(asWrite(rule))),
-  )
-  const isOmitted = isAmong(omitted.map(asWrite))
-  const isLimited = overlapsAnyOf(omitted.map(asWrite))
-  const followed = wanted.flatMap((rule) => {
-    const isHeld = isDeny(rule) ? isOmitted(asWrite(rule)) : isNew(rule) && isLimited(rule)
-    return isHeld ? withOperations(rule, NOT_FOR_PRODUCERS) : rule
-  })
-  const newAllows = followed.filter((rule) => isAllow(rule) && coversWrite(rule)).map(asWrite)
-  const isStillAllowed = coverageOf(newAllows, roles)
-  const kept = oldAllows
-    .flatMap((rule) => {
-      const role = roles.get(rule.principal)
-      return role === undefined ? rule : forEach(isStillAllowed(rule) ? role.left : role.before, rule)
-    })
-    .filter((rule) => !isStillAllowed(rule))
-  if (rulesLeft >= 0 && kept.length + omitted.length === 0) return null
-  const isFollowed = isAmong(followed)
-  // The old deny rules may be all that limits a kept allow rule.
-  const isNeeded = overlapsAnyOf([...kept, ...omitted].map((rule) => ({ ...rule, permission: 'allow' })))
-  const keptDenies = oldDenies.filter((rule) => isNeeded(rule) && !isFollowed({ ...rule, operation: 'all' }))
-  const parts = [followed, keptDenies, kept]
-  if (rulesLeft < 0 || sumBy(parts, ({ length }) => length) > RULES_MAX) return 'too-large'
-  return { rules: parts.flat(), kept, omitted }
-}
-
-function asWrite(rule: Rule): Rule {
-  return { ...rule, operation: 'write' }
-}
-
-/** Returns the parts of a rule that name one of these operations. */
-function withOperations(rule: Rule, operations: readonly Operation[]): Rule[] {
-  return operations
-    .filter((operation) => rule.operation === 'all' || rule.operation === operation)
-    .map((operation) => ({ ...rule, operation }))
-}
-
-/** Returns whether one of `allows` includes a rule with the same operation. It can miss one, but only of many roles. */
-function coverageOf(allows: readonly Rule[], roles: RoleChanges): (rule: Rule) => boolean {
-  const keys = new Set(allows.map(ruleKey))
-  const rolesWithRule = allows
-    .flatMap(({ principal }) => (roles.has(principal) ? principal : []))
-    .slice(0, 20)
-  return (rule) => {
-    const user = isForOneUser(rule) ? rule.principal.slice('User:'.length) : null
-    const ownRoles = rolesWithRule.filter((role) => user !== null && roles.get(role)!.after.has(user))
-    return [rule.principal, WILDCARD_PRINCIPAL, ...ownRoles].some((principal) =>
-      [rule.host, ACL_WILDCARD].some((host) => keys.has(ruleKey({ ...rule, principal, host }))),
-    )
-  }
+/** Returns the copies of a topic's rule: what it allows of `write` is pending, and the rest applies at once. */
+export function withPendingWrite(rule: Rule): Rule[] {
+  if (isDeny(rule) || !coversWrite(rule)) return [rule]
+  const others = rule.operation === 'all' ? OTHER_OPERATIONS.map((operation) => ({ ...rule, operation })) : []
+  return [...others, { ...rule, operation: 'write', isPending: true }]
 }

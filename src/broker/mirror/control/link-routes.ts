@@ -16,6 +16,7 @@ import { isError, LinkError, type LinkProblem, visibleProblems } from './link-pr
 import {
   CHECK_SCHEMA,
   CHOSEN_TOPICS,
+  GRANT_WRITES,
   LINK_DEFINITION_SCHEMA,
   LINK_PARAMETERS,
   LINK_SCHEMA,
@@ -27,6 +28,7 @@ import {
 } from './link-schemas.ts'
 import { describeLink } from './link-status.ts'
 import { linkedTopicsOf } from './link-verify.ts'
+import { settlePendingWrites } from './pending-writes.ts'
 
 type Request = HttpRequest<{ readonly name: string }>
 
@@ -58,7 +60,7 @@ const PROMOTES = {
   example: {
     parameters,
     request: {},
-    response: { is_complete: true, lag_seconds: 3.2, topics: [], problems: [] },
+    response: { is_complete: true, lag_seconds: 3.2, topics: [], write_rules: [], problems: [] },
   },
 }
 
@@ -104,6 +106,7 @@ async function promote(
   request: Request,
   api: string,
   chosen: readonly string[] | undefined,
+  grantsWrites: boolean,
   attempt: () => Promise<readonly LinkProblem[]>,
 ) {
   const { name } = request.parameters
@@ -122,10 +125,12 @@ async function promote(
   const problems = await (isUnchanged
     ? running
     : audited(client, request, api, [name, ...mirrors.map((topic) => topic.name)], running))
+  const auditGrant = (ids: readonly string[]) => audit(client, request, 'GrantLinkWrites', [name, ...ids])
   return jsonResponse(200, {
     is_complete: !problems.some(isError),
     lag_seconds,
     topics,
+    write_rules: await settlePendingWrites(client.context, name, chosen, grantsWrites ? auditGrant : null),
     problems: visibleProblems(problems, request.isVisible),
   })
 }
@@ -297,6 +302,7 @@ const ROUTES = {
     body: exactObject('LinkPromotionRequest', {
       properties: {
         topics: CHOSEN_TOPICS,
+        grant_writes: GRANT_WRITES,
         quiet_ms: integer('How long no producer must have written to the source.', {
           minimum: 0,
           maximum: 15_000,
@@ -311,7 +317,7 @@ const ROUTES = {
     handle(request, client: LinkClient) {
       const { topics, dry_run: isDryRun } = request.body
       const quietMs = isDryRun ? null : request.body.quiet_ms
-      return promote(client, request, 'PromoteLink', topics, () =>
+      return promote(client, request, 'PromoteLink', topics, request.body.grant_writes && !isDryRun, () =>
         client.call('promote', { name: request.parameters.name, topics: topics ?? null, quietMs }),
       )
     },
@@ -321,10 +327,13 @@ const ROUTES = {
     description:
       'Makes the topics writable without contacting the source. Records that were not mirrored are lost, and open transactions are aborted. `problems` lists what was not checked. Also needs `alter-configs` on the topics.',
     ...PROMOTES,
-    body: exactObject('LinkFailoverRequest', { properties: { topics: CHOSEN_TOPICS }, required: [] }),
+    body: exactObject('LinkFailoverRequest', {
+      properties: { topics: CHOSEN_TOPICS, grant_writes: GRANT_WRITES },
+      required: [],
+    }),
     handle(request, client: LinkClient) {
       const { topics } = request.body
-      return promote(client, request, 'FailOverLink', topics, () =>
+      return promote(client, request, 'FailOverLink', topics, request.body.grant_writes, () =>
         client.call('failover', { name: request.parameters.name, topics: topics ?? null }),
       )
     },

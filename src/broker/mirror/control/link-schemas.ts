@@ -235,6 +235,20 @@ export const CHOSEN_TOPICS = arrayOf(NAME, 'The local names of the mirror topics
   maxItems: 1_000,
 })
 
+export const GRANT_WRITES = boolean(
+  'Also grants the pending `write` rules of the promoted topics. You can repeat the request later to do so.',
+  { default: false },
+)
+
+const WRITE_RULE = object('LinkWriteRule', {
+  properties: {
+    topic: string('The local name.'),
+    principal: string('The user or role that the source allows to write.'),
+    host: string('The client address, or `*` for all.'),
+    is_granted: boolean('Whether this request has granted the rule.'),
+  },
+})
+
 export const PROMOTION_SCHEMA = object('LinkPromotion', {
   description: 'The result of a promotion or failover.',
   properties: {
@@ -243,6 +257,7 @@ export const PROMOTION_SCHEMA = object('LinkPromotion', {
     ),
     lag_seconds: nullableNumber("The link's `lag_seconds` before the request."),
     topics: arrayOf(MIRROR_TOPIC, 'The last known state of the topics that were mirrors before the request.'),
+    write_rules: arrayOf(WRITE_RULE, 'The copied `write` rules that were pending before the request.'),
     problems: PROBLEMS,
   },
 })

@@ -7,7 +7,6 @@ import { partitionKey } from '../../../kafka-client/topic-partition.ts'
 import type { Link } from '../../../model/broker/link.ts'
 import { linkOf } from '../../metadata/links.ts'
 import { isFullyFenced } from '../../metadata/write-fence.ts'
-import { REVOKED } from './acl-plan.ts'
 import { AclCopier } from './acl-sync.ts'
 import { ErasureCopier } from './erasure-sync.ts'
 import {
@@ -155,13 +154,9 @@ export class LinkSync {
     return this.problems
   }
 
-  /** Applies the revocations that a failover of these topics must not undo, and resolves to the last known problems. */
-  async prepareFailover(link: Link, names: readonly string[]): Promise<LinkProblem[]> {
-    const released = await this.changes.run(() => this.acls.release(link, names))
-    const problems = new Set([...this.#findings.values(), this.problems].flat())
-    return [...problems].filter(
-      ({ name, message }) => !(message.startsWith(REVOKED) && released.includes(name)),
-    )
+  /** The problems of the latest round, and those of each step when it last completed. */
+  get knownProblems(): LinkProblem[] {
+    return [...new Set([...this.#findings.values(), this.problems].flat())]
   }
 
   /** Closes the connections until the next round. */

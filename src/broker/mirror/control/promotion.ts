@@ -149,10 +149,7 @@ export async function prepareFailover(
     ({ name, mirror }) => mirror.phase === 'mirroring' && isChosen(name),
   )
   if (topics.length === 0) return []
-  const known = await sync.prepareFailover(
-    link,
-    topics.map(({ name }) => name),
-  )
+  const known = sync.knownProblems
   const statuses = await partitionStatusOf(context, topics)
   const partitions = statuses
     // That the source is unreachable is the reason for a failover. The lag covers it.
@@ -170,7 +167,7 @@ export async function prepareFailover(
     errorProblem(
       'link',
       link.name,
-      `the records were not compared, which 'millrace link verify' can do when the source is back; topics, configs${link.copiesAcls ? ', ACLs, revoked writes' : ''} and group offsets were not checked; the age of their last complete copy ${age}`,
+      `the records were not compared, which 'millrace link verify' can do when the source is back; topics, configs${link.copiesAcls ? ', ACLs' : ''} and group offsets were not checked; the age of their last complete copy ${age}`,
     ),
     ...statuses.flatMap((status) => reusedOffsetProblems(context, status)),
     ...partitions,

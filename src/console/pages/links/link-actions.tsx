@@ -33,6 +33,17 @@ export function LinkActions({ link }: { readonly link: Link }) {
           <SwitchActions link={link} />
         </>
       )}
+      {link.copy_acls && (state === 'promoted' || state === 'promoting') && (
+        <Action
+          label="Grant writes"
+          title={`Grant the write rules of ${name}`}
+          description="Lets the source's producers write here. Until then, the list of ACLs has these rules with a principal that starts with Pending:. Deny rules still apply."
+          permission={ALTER}
+          command={() => `${cliCommand('link promote', [name])} --grant-writes`}
+          submit={() => api.POST('/v1/links/{name}/promote', { params, body: { grant_writes: true } })}
+          success="Write rules granted"
+        />
+      )}
       <Action
         label="Remove"
         title={`Remove ${name}`}
@@ -90,15 +101,16 @@ function RepairActions({ name }: { readonly name: string }) {
   )
 }
 
-function SwitchActions({ link: { name, lag_seconds: lag } }: { readonly link: Link }) {
+function SwitchActions({ link: { name, lag_seconds: lag, copy_acls } }: { readonly link: Link }) {
   const request = { params: { path: { name } }, body: {} }
+  const next = copy_acls ? ' Producers need Grant writes afterwards.' : ''
   const lastLag = lag === null ? 'The loss is unknown.' : `A failover now loses up to ${Math.ceil(lag)} s.`
   return (
     <>
       <Action
         label="Promote"
         title={`Promote ${name}`}
-        description="Stop the producers and consumers of the source first. If the mirror topics are complete, they become writable, and nothing is lost. This cannot be undone."
+        description={`Stop the producers and consumers of the source first. If the mirror topics are complete, they become writable, and nothing is lost. This cannot be undone.${next}`}
         permission={ALTER}
         confirmText={name}
         command={() => cliCommand('link promote', [name])}
@@ -109,7 +121,7 @@ function SwitchActions({ link: { name, lag_seconds: lag } }: { readonly link: Li
         label="Fail over"
         title={`Fail over ${name}`}
         variant="danger"
-        description={`Makes the mirror topics writable now, without the source. Records that were not mirrored are lost, and open transactions are aborted. ${lastLag} This cannot be undone.`}
+        description={`Makes the mirror topics writable now, without the source. Records that were not mirrored are lost, and open transactions are aborted. ${lastLag} This cannot be undone.${next}`}
         permission={ALTER}
         confirmText={name}
         command={() => cliCommand('link failover', [name])}
