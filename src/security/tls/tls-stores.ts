@@ -9,6 +9,7 @@ import {
   TLSSocket,
 } from 'node:tls'
 import { tryOrNull } from '../../base/errors.ts'
+import { withPemLineBreaks } from '../../base/pem.ts'
 import { TlsError, type TlsOptions } from './tls-options.ts'
 
 /** The loaded keystore and truststore of a listener, with the options for its TLS context. */
@@ -145,7 +146,7 @@ function parsePemKeystore(
   source: string,
 ): Keystore {
   const chain = parseCertificates(chainText, source)
-  const key = tryOrNull(() => createPrivateKey({ key: keyText, passphrase: password }))
+  const key = tryOrNull(() => createPrivateKey({ key: withPemLineBreaks(keyText), passphrase: password }))
   if (key === null) {
     if (password === undefined && keyText.includes('ENCRYPTED'))
       throw new TlsError(`${source}: the private key is encrypted, but ssl.key.password is not set`)
@@ -169,7 +170,7 @@ async function loadTruststore(options: TlsOptions): Promise<readonly X509Certifi
 }
 
 function parseCertificates(text: string, source: string): X509Certificate[] {
-  const pems = text.match(CERTIFICATE)
+  const pems = withPemLineBreaks(text).match(CERTIFICATE)
   if (pems === null) throw new TlsError(`${source}: no certificate found`)
   const certificates = tryOrNull(() => pems.map((pem) => new X509Certificate(pem)))
   if (certificates === null) throw new TlsError(`${source}: contains an invalid certificate`)

@@ -11,6 +11,7 @@ import { PRIVATE_APIS } from '../../../src/protocol/api.ts'
 import { readFileIfExists } from '../../../src/storage/files/file-system.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { passwordOf } from '../../support/brokers/multi-auth-broker.ts'
+import { runCli } from '../../support/clients/run-cli.ts'
 import { tlsMaterial } from '../../support/data/tls-material.ts'
 import { eventually, LinkedCluster } from '../../support/fixtures/linked-cluster.ts'
 import { testDirectory } from '../../support/runtime/test-directory.ts'
@@ -400,4 +401,35 @@ it('stores no invalid link, and reports one until it is replaced', async () => {
   expect(await b.link('resume l')).toMatchObject({ exitCode: 0 })
   await b.expectStatus({ state: 'mirroring', lag_records: 0 })
   expect(await health()).not.toContain('invalid links')
+})
+
+it.each([' ', ''])('accepts inline PEM whose lines are joined with %j, as Kafka does', async (separator) => {
+  const [{ authority, server, alice }, other, b] = await Promise.all([
+    tlsMaterial(),
+    tlsMaterial(),
+    LinkedCluster.start(),
+  ])
+  const inline = (pem: string) => pem.trim().replaceAll('\n', separator)
+  const ca = inline(other.authority.certificate + authority.certificate)
+  const tls = { ca, cert: inline(alice.certificate), key: inline(alice.key) }
+  const a = await MemoryBroker.start({
+    listeners: 'SSL://127.0.0.1:0',
+    'ssl.keystore.key': inline(server.key),
+    'ssl.keystore.certificate.chain': inline(server.certificate),
+    'ssl.truststore.certificates': ca,
+    'ssl.client.auth': 'required',
+  })
+  onTestFinished(() => a.stop())
+  const path = join(testDirectory(), 'source.properties')
+  const stores = `ssl.truststore.certificates=${ca}\nssl.keystore.certificate.chain=${tls.cert}\nssl.keystore.key=${tls.key}`
+  writeFileSync(path, `security.protocol=SSL\n${stores}`)
+  expect(await runCli(a.port, `topic list --command-config ${path}`)).toMatchObject({ exitCode: 0 })
+  expect(await b.link(`check --from 127.0.0.1:${a.port} --topics * --source-config ${path}`)).toMatchObject({
+    exitCode: 0,
+  })
+  const definition = { bootstrap: [`127.0.0.1:${a.port}`], topics: ['*'] }
+  for (const given of [tls, { ca, cert: tls.cert }])
+    expect(await b.api.call('PUT', '/v1/links/l', { ...definition, tls: given })).toMatchObject({
+      status: 200,
+    })
 })

@@ -1,6 +1,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { isSameJson } from '../../../base/collections.ts'
 import { tryOrNull } from '../../../base/errors.ts'
+import { withPemLineBreaks } from '../../../base/pem.ts'
 import type { JsonOf } from '../../../endpoint/json-schemas.ts'
 import { formatAddress, parseAddress } from '../../../kafka-client/connection/address.ts'
 import { type Link, type LinkServices, linkSecretContext } from '../../../model/broker/link.ts'
@@ -24,7 +25,10 @@ export function linkFromDefinition(
   definition: Definition,
   previous: Link | null,
 ): Link {
-  const { tls, login, topics = [], services, bytes_per_second_max: bytesPerSecondMax } = definition
+  const { login, topics = [], services, bytes_per_second_max: bytesPerSecondMax } = definition
+  const tls: Definition['tls'] =
+    definition.tls &&
+    Object.fromEntries(Object.entries(definition.tls).map(([field, pem]) => [field, withPemLineBreaks(pem)]))
   if (topics.length === 0 && services === undefined) throw invalid('a link needs topics or services')
   if (tls !== undefined) validateTls(tls)
   const user = owners.ownerOf(caller)
@@ -51,7 +55,7 @@ export function linkFromDefinition(
     ...(services && { services: normalizeServices(services, tls !== undefined) }),
     ...(user && { owner: { ...unscoped, ...(rules && { scope: rules }) } }),
   }
-  const mayKeep = previous !== null && mayKeepSecrets(link, definition, previous)
+  const mayKeep = previous !== null && mayKeepSecrets(link, { ...definition, ...(tls && { tls }) }, previous)
   const secret = (field: string, given: string | undefined, stored: string | undefined): string => {
     if (given === undefined && mayKeep && stored !== undefined) return stored
     if (given === undefined)

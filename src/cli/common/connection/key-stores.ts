@@ -1,4 +1,5 @@
 import { OptionsError } from '../../../base/options.ts'
+import { withPemLineBreaks } from '../../../base/pem.ts'
 import type { TlsOptions } from '../../../kafka-client/connection/client-security.ts'
 import { readSettingsFile } from '../io/read-file.ts'
 
@@ -15,7 +16,7 @@ const JKS_MAGIC = 0xfeedfeed
  */
 export function loadClientTrustStore(properties: Properties): Pick<TlsOptions, 'ca'> {
   const inlinePem = properties.get('ssl.truststore.certificates') ?? properties.get('ssl.ca.pem')
-  if (inlinePem !== undefined) return { ca: inlinePem }
+  if (inlinePem !== undefined) return { ca: withPemLineBreaks(inlinePem) }
   const path = properties.get('ssl.truststore.location') ?? properties.get('ssl.ca.location')
   if (path === undefined || path === 'probe') return {}
   const ca = String(readSettingsFile(path))
@@ -57,5 +58,6 @@ export function loadClientKeyStore(
     throw new OptionsError([
       `the client TLS settings have ${cert === undefined ? 'a private key but no certificate' : 'a certificate but no private key'}; set both`,
     ])
-  return { cert, key, ...passphrase }
+  const restore = (pem: string | Buffer) => (typeof pem === 'string' ? withPemLineBreaks(pem) : pem)
+  return { cert: restore(cert), key: restore(key), ...passphrase }
 }
