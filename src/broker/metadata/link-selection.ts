@@ -1,6 +1,7 @@
 import { getOrCreate } from '../../base/collections.ts'
 import { compileWildcardPattern } from '../../base/wildcard-pattern.ts'
 import type { Link } from '../../model/broker/link.ts'
+import { mirrorOf } from '../options/mirror-configs.ts'
 import { isReservedTopic } from './internal-topics.ts'
 import { linkOf } from './links.ts'
 import type { MetadataImage } from './metadata-image.ts'
@@ -31,6 +32,16 @@ export function selectsTopic(link: Link, sourceName: string): boolean {
 /** Returns whether a link copies the offsets of a group. */
 export function selectsGroup({ groups, excludedGroups = [] }: Link, groupId: string): boolean {
   return matchesAny(groups, groupId) && !matchesAny(excludedGroups, groupId)
+}
+
+/** Returns whether a link mirrors a local topic, or selects it. That lasts beyond a promotion, until the link is deleted. */
+export function hasLink(image: Pick<MetadataImage, 'links' | 'topics'>, name: string): boolean {
+  const topic = image.topics.get(name)
+  if (topic !== undefined && mirrorOf(topic.configs) !== null) return true
+  const links = Array.from(image.links.keys(), (linkName) => linkOf(image, linkName)!)
+  return links.some(
+    (link) => name.startsWith(link.prefix) && selectsTopic(link, name.slice(link.prefix.length)),
+  )
 }
 
 /** Returns the link that would create a mirror with this name if its source had the topic, or null if there is none. */

@@ -10,6 +10,7 @@ import {
 } from '../coordinator/transactions/transaction-config.ts'
 import { dynamicOption } from '../metadata/dynamic-option.ts'
 import { OFFSETS_TOPIC, TRANSACTION_TOPIC } from '../metadata/internal-topics.ts'
+import { hasLink } from '../metadata/link-selection.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { ProducerIdAllocator } from '../metadata/producer-id-allocator.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
@@ -112,5 +113,6 @@ function groupConfigOf(options: BrokerOptions, metadata: MetadataNode): GroupCon
     offsetMetadataLengthMax: options.get('offset.metadata.max.bytes'),
     offsetsRetentionMs: options.get('offsets.retention.minutes') * 60_000,
     offsetsRetentionCheckMs: options.get('offsets.retention.check.interval.ms'),
+    hasLink: (topic) => hasLink(metadata.image, topic),
   }
 }

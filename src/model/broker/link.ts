@@ -22,6 +22,8 @@ export const LINK_ACL_TOPIC = '__millrace_links'
  * OffsetFetch returns -1 instead, except to the client ID `LINK_CLIENT_ID`, because librdkafka would try to validate it.
  */
 export const COPIED_OFFSET_EPOCH = -2
+/** Replaces `COPIED_OFFSET_EPOCH` when the link is gone. The commit time of such an offset is the start of its retention. */
+export const RELEASED_OFFSET_EPOCH = -3
 export const LINK_CLIENT_ID = 'millrace-link'
 
 /** The TLS settings of a link, as PEM text. A link never names a file, which would be read on the broker. */

@@ -55,6 +55,38 @@ function dropLeaders({ topics }: Response, topic: string): void {
 }
 
 describe('the sync', () => {
+  it('keeps copied offsets beyond their retention, without the source and after a failover', async () => {
+    let aheadMs = 0
+    const environment = {
+      ...FAST_SYNC,
+      wallMs: () => FAST_SYNC.wallMs() + aheadMs,
+      monotonicMs: () => FAST_SYNC.monotonicMs() + aheadMs,
+    }
+    const settings = { 'offsets.retention.minutes': '1', 'offsets.retention.check.interval.ms': '20' }
+    const [a, b] = await startPair({ settings, dependencies: { environment } })
+    await b.create('own')
+    const passRetention = async () => {
+      await b.commit('g', 'own', 0)
+      aheadMs += 61_000
+      await b.expectOffsets('g', { orders: 3 })
+    }
+    await a.commit('g', 'orders', 3)
+    await b.mirror(a)
+    await b.expectOffsets('g', { orders: 3 })
+    // As after a failback, the offset is that of a local consumer.
+    await b.commit('g', 'orders', 3)
+    await b.nextRound()
+    await a.api.stop()
+    await passRetention()
+    expect(await b.link('failover l')).toMatchObject({ exitCode: 0 })
+    await passRetention()
+    expect(await b.link('delete l')).toMatchObject({ exitCode: 0 })
+    await eventually(async () => {
+      aheadMs += 61_000
+      expect(await b.offsets('g')).toEqual({})
+    })
+  })
+
   it('skips the records that Kafka Streams has deleted from a repartition topic, and no others', async () => {
     const [a, b] = await Promise.all([LinkedCluster.start(), LinkedCluster.start()])
     const topics = { 'app-repartition': '-1', 'expiring-repartition': '60000', orders: '-1' }

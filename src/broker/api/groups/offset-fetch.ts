@@ -1,7 +1,7 @@
 import { groupBy } from '../../../base/collections.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { ZERO_UUID } from '../../../base/uuid.ts'
-import { COPIED_OFFSET_EPOCH, LINK_CLIENT_ID } from '../../../model/broker/link.ts'
+import { COPIED_OFFSET_EPOCH, LINK_CLIENT_ID, RELEASED_OFFSET_EPOCH } from '../../../model/broker/link.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
   defaultOffsetFetchResponse,
@@ -130,10 +130,11 @@ export function noOffsets(partitionIndexes: readonly number[], errorCode: number
 }
 
 function offsetResult({ partition, offset, leaderEpoch, metadata, error }: FetchedOffset, isLink: boolean) {
+  const isMark = leaderEpoch === COPIED_OFFSET_EPOCH || leaderEpoch === RELEASED_OFFSET_EPOCH
   return {
     partitionIndex: partition,
     committedOffset: offset,
-    committedLeaderEpoch: leaderEpoch === COPIED_OFFSET_EPOCH && !isLink ? -1 : leaderEpoch,
+    committedLeaderEpoch: isMark && !isLink ? -1 : leaderEpoch,
     metadata,
     errorCode: ERROR_CODES[error],
   }

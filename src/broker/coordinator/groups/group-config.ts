@@ -28,6 +28,8 @@ export interface GroupConfig {
   readonly userMemoryPercent?: (user: string) => number
   readonly offsetsRetentionMs: number
   readonly offsetsRetentionCheckMs: number
+  /** Returns whether a link mirrors a topic, or has promoted it and still exists. Default: false. */
+  readonly hasLink?: (topic: string) => boolean
 }
 
 export const GROUP_CONFIG_DEFAULTS: GroupConfig = {

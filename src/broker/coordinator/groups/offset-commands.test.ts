@@ -9,6 +9,7 @@ import {
   offsetOf,
   stable,
 } from '../../../../test/support/fixtures/group-machine-fixture.ts'
+import { COPIED_OFFSET_EPOCH } from '../../../model/broker/link.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
 
 const DAY_MS = 24 * 3_600_000
@@ -221,6 +222,26 @@ describe('F13: retention', () => {
     }
     expect(fixture.request<'fetch-offsets'>(fetch()).topics.map(({ topic }) => topic)).toEqual(['t'])
   })
+
+  test.each([false, true])(
+    "keeps a link's copy for the whole retention after the link (the group had members: %s)",
+    (hadMembers) => {
+      let hasLink = true
+      const config = { hasLink: () => hasLink }
+      fixture = new GroupMachineFixture(config)
+      if (hadMembers) fixture.request<'leave'>(leave({ memberId: stable(fixture).memberId }))
+      const offsets = [offsetOf(0, 1, { leaderEpoch: COPIED_OFFSET_EPOCH }), offsetOf(1, 1)]
+      fixture.request<'commit'>(commitOf({ offsets }))
+      fixture.advance(30 * DAY_MS)
+      hasLink = false
+      fixture.advance(7 * DAY_MS - 600_000)
+      expect(fixture.request<'fetch-offsets'>(fetch()).topics[0]!.partitions).toMatchObject([
+        { partition: 0, offset: 1 },
+      ])
+      fixture.advance(1_800_000)
+      expect(fixture.machine.groups.size).toBe(0)
+    },
+  )
 
   test('F13: removes the offsets of a deleted topic from every group', () => {
     fixture.request<'commit'>(commitOf({ offsets: [offsetOf(0, 1), offsetOf(0, 2, { topic: 'u' })] }))

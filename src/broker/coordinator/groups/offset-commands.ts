@@ -1,4 +1,5 @@
 import { getOrCreate } from '../../../base/collections.ts'
+import { COPIED_OFFSET_EPOCH, RELEASED_OFFSET_EPOCH } from '../../../model/broker/link.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
 import { extendSession } from './classic/rebalance.ts'
 import { belongsToCurrentTopic, belongsToDeletedTopic } from './deleted-topic-offsets.ts'
@@ -228,7 +229,9 @@ export function deleteOffsetsOfTopics(
  *
  * - for an empty classic group, when the group became empty;
  * - for a topic that no member of an active group subscribes to, at the last commit;
- * - for standalone consumers and other empty groups, at the last commit.
+ * - for standalone consumers and other empty groups, at the last commit;
+ * - for a link's copy, not before the first check that finds the link gone. The link commits an offset only when it
+ *   changes, and cannot copy it again while the source is down.
  *
  * An explicit expiry time in the commit takes precedence. Stops when the decision has `eventsMax` events.
  * Returns the number of offsets checked.
@@ -242,9 +245,12 @@ export function expireOffsets(group: Group, decision: GroupDecisionBuilder, even
     for (const [partition, stored] of partitions) {
       if (decision.events.length >= eventsMax) return checkedCount
       checkedCount++
-      if (isExpired(group, topic, stored, decision.config, nowMs) && !offsets.isPending(topic, partition))
-        decision.write({ kind: 'offset', groupId: group.id, topic, partition, committed: null })
-      else isFullyExpired = false
+      const next = offsets.isPending(topic, partition)
+        ? stored
+        : afterRetention(group, topic, stored, decision, nowMs)
+      if (next !== stored)
+        decision.write({ kind: 'offset', groupId: group.id, topic, partition, committed: next })
+      if (next !== null) isFullyExpired = false
     }
   const canExpire =
     group.type === 'classic'
@@ -252,6 +258,20 @@ export function expireOffsets(group: Group, decision: GroupDecisionBuilder, even
       : group.type !== 'share'
   if (isFullyExpired && canExpire && group.reportedState === 'Empty') deleteGroup(group, decision)
   return checkedCount
+}
+
+/** Returns what a retention check leaves of an offset: the same object, a replacement, or null if it has expired. */
+function afterRetention(
+  group: Group,
+  topic: string,
+  stored: CommittedOffset,
+  { config, context }: GroupDecisionBuilder,
+  nowMs: number,
+): CommittedOffset | null {
+  if (stored.leaderEpoch !== COPIED_OFFSET_EPOCH)
+    return isExpired(group, topic, stored, config, nowMs) ? null : stored
+  if (config.hasLink?.(topic)) return stored
+  return { ...stored, leaderEpoch: RELEASED_OFFSET_EPOCH, commitTimestampMs: context.wallMs }
 }
 
 function isExpired(
@@ -269,6 +289,9 @@ function isExpired(
     } else if (group.state !== 'Stable' || group.subscribedTopics === null || group.isSubscribedTo(topic))
       return false
   }
+  // After a failback, the group has been empty since long before the link ended.
+  if (committed.leaderEpoch === RELEASED_OFFSET_EPOCH)
+    sinceMs = Math.max(sinceMs, committed.commitTimestampMs)
   if (committed.expireTimestampMs !== -1) return nowMs >= committed.expireTimestampMs
   return nowMs - sinceMs >= config.offsetsRetentionMs
 }

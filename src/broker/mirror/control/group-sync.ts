@@ -3,7 +3,7 @@ import { TimeSlice } from '../../../base/time-slice.ts'
 import { withTimeout } from '../../../base/timing.ts'
 import { listGroups } from '../../../kafka-client/admin/group-admin.ts'
 import { describeMembership, type GroupType } from '../../../kafka-client/admin/group-membership.ts'
-import { ClientError, isKafkaError } from '../../../kafka-client/client-error.ts'
+import { ClientError, ignoreClientError, isKafkaError } from '../../../kafka-client/client-error.ts'
 import type { Cluster } from '../../../kafka-client/cluster.ts'
 import {
   type CommittedOffset,
@@ -135,6 +135,8 @@ interface OffsetPlan {
   readonly moved: CommittedOffset[]
   /** The offsets of local consumers that are ahead of the source's. They stay. */
   readonly ahead: CommittedOffset[]
+  /** The offsets of local consumers that equal the source's, as copies. Unless they become copies, they can expire. */
+  readonly equal: CommittedOffset[]
   /** The copies of offsets that the source no longer has. */
   readonly stale: CommittedOffset[]
 }
@@ -151,7 +153,7 @@ export function planOffsets(
   local: readonly CommittedOffset[],
   endOffsets: ReadonlyMap<string, number>,
 ): OffsetPlan {
-  const plan: OffsetPlan = { commits: [], moved: [], ahead: [], stale: [] }
+  const plan: OffsetPlan = { commits: [], moved: [], ahead: [], equal: [], stale: [] }
   const unmatched = new Map(local.map((entry) => [keyOf(entry), entry]))
   for (const entry of source) {
     const current = unmatched.get(keyOf(entry))
@@ -159,8 +161,10 @@ export function planOffsets(
     unmatched.delete(keyOf(entry))
     if (endOffset === undefined) continue
     const offset = Math.min(entry.offset, endOffset)
-    if (current?.offset === offset && current.metadata === entry.metadata) continue
     const isLocal = current !== undefined && !current.isCopied
+    const isEqual = current?.offset === offset && current.metadata === entry.metadata
+    if (isEqual && isLocal) plan.equal.push({ ...current, isCopied: true })
+    if (isEqual) continue
     if (isLocal && current.offset > offset) plan.ahead.push(current)
     else plan.commits.push({ ...entry, offset, isCopied: true })
     if (isLocal && current.offset <= offset) plan.moved.push(current)
@@ -208,10 +212,12 @@ export class OffsetCopier {
     const exclusion = `run 'millrace link alter ${link.name} --exclude-groups' to keep them`
     try {
       const committed = await fetchCommittedOffsets(local, groupId, null, false)
-      const { commits, moved, ahead, stale } = planOffsets(group.offsets, committed, endOffsets)
+      const { commits, moved, ahead, equal, stale } = planOffsets(group.offsets, committed, endOffsets)
       if (!context.metadata.isActiveController)
         return errorProblem('group', groupId, 'the controller has changed')
       await commitOffsets(local, groupId, commits)
+      // A group with members rejects this, and then its offsets do not expire anyway.
+      await commitOffsets(local, groupId, equal).catch(ignoreClientError)
       if (moved.length > 0) this.#reportMove(context, link, groupId, formatOffsets(moved))
       if (kind === 'final' && stale.length > 0) await deleteOffsets(local, groupId, stale)
       if (ahead.length === 0) return null
