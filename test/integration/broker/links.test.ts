@@ -8,6 +8,8 @@ import { deleteTopic, findTopic } from '../../../src/kafka-client/admin/topic-ad
 import { openNegotiated } from '../../../src/kafka-client/connection/version-negotiation.ts'
 import { fetchCommittedOffsets } from '../../../src/kafka-client/consume/committed-offsets.ts'
 import { GroupConsumer } from '../../../src/kafka-client/consume/group-consumer.ts'
+import { offsetsAt } from '../../../src/kafka-client/consume/offset-lookup.ts'
+import { Producer } from '../../../src/kafka-client/produce/producer.ts'
 import { TransactionalProducer } from '../../../src/kafka-client/produce/transactional-producer.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { runCli } from '../../support/clients/run-cli.ts'
@@ -520,4 +522,33 @@ describe('promotion', () => {
     await b.expectStatus({ state: 'promoted' })
     expect(await b.produce('orders')).toBe(5)
   })
+})
+
+it('mirrors, promotes and serves records whose timestamps are in nanoseconds', async () => {
+  const [a, b] = await Promise.all([LinkedCluster.start(), LinkedCluster.start()])
+  await a.create('orders', 0, {
+    'message.timestamp.after.max.ms': '9223372036854775807',
+    'cleanup.policy': 'compact,delete',
+  })
+  const timestamps = [Date.now(), Date.now() * 1e6, 2 ** 63, Date.now()]
+  const producer = new Producer(a.kafka, { idempotent: true })
+  for (const [index, timestamp] of timestamps.entries())
+    await producer.send('orders', {
+      key: Buffer.from([index]),
+      value: Buffer.from('v'),
+      partition: 0,
+      timestampMs: timestamp,
+    })
+  await producer.close()
+  await b.mirror(a)
+  expect(await b.link(PROMOTE)).toMatchObject({ exitCode: 0 })
+  await b.api.brokers[0]!.restart()
+  // Such a timestamp starts a new segment, and a response ends with its segment.
+  for (const [offset, timestamp] of timestamps.entries()) {
+    const { body } = await b.api.call('GET', `/v1/topics/orders/partitions/0/records?offset=${offset}`)
+    expect(body['records']).toContainEqual(expect.objectContaining({ offset, timestamp }))
+  }
+  const partition = { topic: 'orders', partition: 0 }
+  const found = await offsetsAt(await b.api.kafka(), [partition], { kind: 'timestamp', timestampMs: 2 ** 52 })
+  expect([...found.values()]).toEqual([1])
 })

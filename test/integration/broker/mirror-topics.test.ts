@@ -259,8 +259,6 @@ describe('a hostile source', () => {
     ],
     ['a control batch without a producer', () => at(1, { isControl: true }), /control/],
     ['a transaction without a producer', () => at(1, { isTransactional: true }), /producer ID/],
-    ['an inexact timestamp', () => forged(record, { maxTimestamp: 2 ** 60 }), /above 2\^53/],
-    ['an inexact record timestamp', () => forged(record, { baseTimestamp: 2 ** 60 }), /above 2\^53/],
   ])('stops the mirror before %s', async (_name, invalid, message) => {
     const { control, partitionOf } = await mirror([at(0), invalid()], 2 ** 50, {
       configs: { 'cleanup.policy': 'compact' },

@@ -2,15 +2,16 @@ import { expect, it } from 'vitest'
 import { encodeBatch } from '../../../src/protocol/records.ts'
 import { produce } from '../../support/clients/kafka-request-helpers.ts'
 import { ArchiveFixture, OFFSETS } from '../../support/fixtures/archive-fixture.ts'
+import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
 
 const YEAR_MS = 365 * 24 * 60 * 60 * 1000
 const LOCAL_RETENTION = { 'remote.storage.enable': 'true', 'local.retention.ms': '20000' }
 
-/** Starts brokers whose topic has one record, dated a year ahead. */
-async function startWithFutureRecord(count: number, configs: Record<string, string>) {
+/** Starts brokers whose topic has one record, dated a year ahead by default. */
+async function startWithFutureRecord(count: number, configs: Record<string, string>, aheadMs = YEAR_MS) {
   const fixture = await ArchiveFixture.start(count)
-  await fixture.createTopic({ ...configs, 'message.timestamp.after.max.ms': String(2 * YEAR_MS) })
-  const timestamp = fixture.cluster.environment.wallMs() + YEAR_MS
+  await fixture.createTopic({ ...configs, 'message.timestamp.after.max.ms': String(2 * aheadMs) })
+  const timestamp = fixture.cluster.environment.wallMs() + aheadMs
   const records = [{ timestamp, key: null, value: Buffer.from('future') }]
   await fixture.eventually(
     async () => (await produce((await fixture.leader()).client, 't', encodeBatch({ records }))).errorCode,
@@ -56,4 +57,16 @@ it.each([
   const fixture = await startWithFutureRecord(1, { ...configs, 'retention.ms': '1000' })
   await fixture.cluster.pass(10_000)
   expect(await fixture.read()).toEqual(['future'])
+})
+
+it('archives, restores and finds a record whose timestamp is above 2^53, as a link can copy it', async () => {
+  const fixture = await startWithFutureRecord(1, LOCAL_RETENTION, 2 ** 61)
+  await fixture.eventually(() => fixture.offset(OFFSETS.local), 1)
+  const backups = new MemoryBackups()
+  await fixture.cluster.done(backups.takeFrom(fixture.running[0]!.broker))
+  const restored = await ArchiveFixture.start(0, {}, fixture.store)
+  restored.cluster.environment.advance(120_000)
+  await restored.join({}, await backups.restore())
+  await restored.leader()
+  expect([await restored.read(), await restored.offset(2 ** 52)]).toEqual([['future'], 0])
 })

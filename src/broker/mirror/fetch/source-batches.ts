@@ -17,7 +17,6 @@ import {
   batchCompression,
   batchCrc,
   batchHasDeleteHorizon,
-  batchHasLogAppendTime,
   batchIsCompressed,
   batchIsControl,
   batchIsTransactional,
@@ -99,7 +98,7 @@ export function checkRecords(
   config: TopicConfig,
   threads: BatchWorkerPool,
 ): Promise<void> | void {
-  const check = ({ error, decompressionError, maxTimestamp }: RecordValidationResult): void => {
+  const check = ({ error, decompressionError }: RecordValidationResult): void => {
     const offset = batchBaseOffset(batch, 0)
     if (decompressionError?.kind === 'too-large')
       throw invalidBatchError(
@@ -107,12 +106,6 @@ export function checkRecords(
         `it is too large: over ${DECOMPRESSION_LIMITS.bytesMax} bytes when decompressed`,
       )
     if (error !== null) throw invalidBatchError(offset, `its records are malformed (${error})`)
-    const timestamp = Math.max(
-      batchMaxTimestamp(batch, 0),
-      batchHasLogAppendTime(batch, 0) ? -1 : maxTimestamp,
-    )
-    if (!Number.isSafeInteger(timestamp))
-      throw invalidBatchError(offset, `its timestamp ${timestamp} is above 2^53`)
   }
   const constraints = STORED_RECORD_CONSTRAINTS
   const checkInThread = () =>
