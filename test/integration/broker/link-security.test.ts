@@ -6,8 +6,10 @@ import { erasuresOf } from '../../../src/broker/erasure/stored-erasure.ts'
 import { LINK_DEFINITION } from '../../../src/broker/metadata/links.ts'
 import { alterConfigsCommand } from '../../../src/broker/metadata/metadata-command.ts'
 import { alterConfigs } from '../../../src/kafka-client/admin/config-admin.ts'
+import { throwOnError } from '../../../src/kafka-client/client-error.ts'
 import { openNegotiated } from '../../../src/kafka-client/connection/version-negotiation.ts'
 import { PRIVATE_APIS } from '../../../src/protocol/api.ts'
+import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { readFileIfExists } from '../../../src/storage/files/file-system.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { passwordOf } from '../../support/brokers/multi-auth-broker.ts'
@@ -432,4 +434,48 @@ it.each([' ', ''])('accepts inline PEM whose lines are joined with %j, as Kafka 
     expect(await b.api.call('PUT', '/v1/links/l', { ...definition, tls: given })).toMatchObject({
       status: 200,
     })
+})
+
+it("warns about what the source's user cannot see, and still waits for a copied group without a coordinator", async () => {
+  let isOffline = false
+  const openSourceConnection: typeof openNegotiated = async (...args) => {
+    const connection = await openNegotiated(...args)
+    const request = connection.request.bind(connection)
+    connection.request = async (api, ...rest) => {
+      const response = await request(api, ...rest)
+      if (isOffline && api === 'ListGroups') Object.assign(response, { groups: [] })
+      if (isOffline && api === 'OffsetFetch')
+        throwOnError(ERROR_CODES.COORDINATOR_NOT_AVAILABLE, 'fetch offsets')
+      return response
+    }
+    return connection
+  }
+  const [a, b] = await Promise.all([
+    LinkedCluster.start(SECURED),
+    LinkedCluster.start({ dependencies: { openSourceConnection } }),
+  ])
+  await a.create('orders', 1)
+  await a.commit('g', 'orders', 1)
+  await grant(
+    a,
+    'bob allow all topic orders',
+    'bob allow describe group g',
+    'bob allow read topic __millrace_links',
+  )
+  const login = { ...LOGIN, username: 'bob', password: passwordOf('bob') }
+  const post = async (action: string, body: object) =>
+    JSON.stringify((await b.api.call('POST', `/v1/links/l/${action}`, body)).body)
+  const definition = { bootstrap: [a.address], topics: ['*'], login }
+  expect(await post('check', definition)).toContain('the source hides')
+  expect(await post('check', { ...definition, topics: ['orders'] })).not.toContain('the source hides')
+  await b.api.call('PUT', '/v1/links/l', definition)
+  await b.expectOffsets('g', { orders: 1 })
+  expect(await post('promote', { dry_run: true })).toContain('describe the topic __consumer_offsets')
+  await grant(a, 'bob allow describe topic __consumer_offsets')
+  expect(await post('promote', { dry_run: true })).not.toContain('__consumer_offsets')
+  await revoke(a, 'bob allow describe topic __consumer_offsets')
+  isOffline = true
+  expect(await post('promote', { quiet_ms: 0 })).toMatch(
+    /"is_complete":false.*"error","type":"group","name":"g"/,
+  )
 })

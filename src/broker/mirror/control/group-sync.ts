@@ -15,6 +15,7 @@ import type { RetryPolicy } from '../../../kafka-client/retry.ts'
 import { partitionKey, topicsOf } from '../../../kafka-client/topic-partition.ts'
 import type { Link } from '../../../model/broker/link.ts'
 import type { Permission } from '../../../model/security/permissions.ts'
+import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { OFFSETS_TOPIC } from '../../metadata/internal-topics.ts'
 import { selectsGroup } from '../../metadata/link-selection.ts'
 import { sourceErrorMessage } from '../source-cluster.ts'
@@ -73,11 +74,18 @@ export async function listSourceGroups(
   return groups.filter(({ groupId }, index) => groupId !== groups[index - 1]?.groupId)
 }
 
-/** @throws LinkError if some groups have no coordinator, because no broker then lists them or returns an error */
-export async function requireCoordinators(source: Cluster): Promise<void> {
+/**
+ * Resolves to a warning if the source's user may not see whether all groups have a coordinator. A promotion then still
+ * waits for the groups that have copies, because it requests their offsets by name: see `listOrphanedGroups`.
+ * @throws LinkError if some groups have no coordinator, because no broker then lists them or returns an error
+ */
+export async function requireCoordinators(link: Link, source: Cluster): Promise<LinkProblem[]> {
   const [topic] = await source.describeTopics([OFFSETS_TOPIC])
   if (topic?.partitions.some(({ leaderId }) => leaderId < 0))
     throw new LinkError('conflict', `some groups have no coordinator: check ${OFFSETS_TOPIC} at the source`)
+  if (topic?.errorCode !== ERROR_CODES.TOPIC_AUTHORIZATION_FAILED) return []
+  const message = `a group that has no coordinator and was never copied would be missed: allow the source's user to describe the topic ${OFFSETS_TOPIC}`
+  return [warningProblem('link', link.name, message)]
 }
 
 /**

@@ -26,6 +26,7 @@ import { commitPermissions, listSourceGroups, readGroupOffsets, shareGroupWarnin
 import { asOwner, type LinkContext, mapInChunks, onTopic, ownerDenial, submitEach } from './link-context.ts'
 import {
   errorProblem,
+  failureOf,
   isError,
   LinkError,
   type LinkProblem,
@@ -330,11 +331,17 @@ async function checkSecurity(
     warn(
       `client quotas are not copied, and the source ${quotas ? 'has some' : 'did not list them'}: see 'millrace quota set'`,
     )
+  const acls = await describeSourceAcls(source).catch(failureOf)
+  // Without an error, the source omits what its authorizer denies. No request reveals whether it has omitted anything.
+  if (!isKafkaError(acls, 'SECURITY_DISABLED') && link.topics.some((pattern) => pattern.includes('*')))
+    warn(
+      "the source hides the topics and groups that its user may not describe: make sure that none is missing from 'millrace link check'",
+    )
   if (link.copiesAcls) {
     problems.push(...(await checkAcls(context, link, source, { topics, groupIds: groups })))
     warn(
       "super users, and ACLs for the cluster, transactional IDs and future topics, are not copied: add them with 'millrace acl add'",
     )
-  } else if (context.owners.isEnforced && (await describeSourceAcls(source).catch(ignoreClientError))?.length)
+  } else if (context.owners.isEnforced && Array.isArray(acls) && acls.length > 0)
     warn('the source has ACLs, which are copied only on request')
 }

@@ -229,7 +229,8 @@ export class LinkSync {
     const { link, problems, kind } = round
     const retry = kind === 'periodic' ? PERIODIC_RETRY : undefined
     const groups = await this.read(link, (source) => listSourceGroups(link, source, problems, retry))
-    if (kind !== 'periodic' && link.groups.length > 0) await this.read(link, requireCoordinators)
+    if (kind !== 'periodic' && link.groups.length > 0)
+      problems.push(...(await this.read(link, (source) => requireCoordinators(link, source))))
     round.groups = groups
     this.#offsets.retainOnly(new Set(groups.map(({ groupId }) => groupId)))
   }
