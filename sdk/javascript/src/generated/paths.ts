@@ -2115,10 +2115,23 @@ export type LinkVerification = {
 export type LinkPromotionRequest = {
   /** The local names of the mirror topics. Default: the whole link. */
   "topics"?: (string)[]
+  /** Also grants the pending `write` rules of the promoted topics. You can repeat the request later to do so. */
+  "grant_writes"?: boolean
   /** How long no producer must have written to the source. */
   "quiet_ms"?: number
   /** Promotes nothing, and checks only what does not depend on the source's clients. */
   "dry_run"?: boolean
+}
+
+export type LinkWriteRule = {
+  /** The local name. */
+  "topic": string
+  /** The user or role that the source allows to write. */
+  "principal": string
+  /** The client address, or `*` for all. */
+  "host": string
+  /** Whether this request has granted the rule. */
+  "is_granted": boolean
 }
 
 /** The result of a promotion or failover. */
@@ -2129,6 +2142,8 @@ export type LinkPromotion = {
   "lag_seconds": number | null
   /** The last known state of the topics that were mirrors before the request. */
   "topics": (MirrorTopic)[]
+  /** The copied `write` rules that were pending before the request. */
+  "write_rules": (LinkWriteRule)[]
   /** What the link does not copy, errors first. The list is truncated after 100 entries, or 1,000 in a check. */
   "problems": (LinkProblem)[]
 }
@@ -2136,6 +2151,8 @@ export type LinkPromotion = {
 export type LinkFailoverRequest = {
   /** The local names of the mirror topics. Default: the whole link. */
   "topics"?: (string)[]
+  /** Also grants the pending `write` rules of the promoted topics. You can repeat the request later to do so. */
+  "grant_writes"?: boolean
 }
 
 export type LinkRepairRequest = {
