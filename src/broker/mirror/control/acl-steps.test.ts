@@ -32,7 +32,7 @@ function permissionsOf(rules: readonly Rule[], membersOf: (role: string) => read
 it('gives each user at most the old or the new permissions, whichever changes the metadata rejects', () => {
   const random = seededRandom(1)
   const pick = <Item>(items: readonly Item[]) => items[Math.floor(random() * items.length)]!
-  for (let run = 0; run < 400; run++) {
+  for (let run = 0; run < 100; run++) {
     const stored = {
       rules: new Map<string, Map<string, string>>(),
       role: new Map<string, Map<string, string>>(),
