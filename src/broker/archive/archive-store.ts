@@ -34,6 +34,9 @@ interface RequestCounts {
 /**
  * The bucket or directory of an archive, with timeouts, request counts and optional encryption. `identify` must
  * succeed before any other method is called. Every method throws StoreError on failure.
+ *
+ * Each write and deletion first reads who owns the key, and is `rejected` unless that is this cluster. The result is never
+ * cached, because nothing notifies a cluster of its adoption.
  */
 export class ArchiveStore {
   readonly url: string
@@ -41,13 +44,23 @@ export class ArchiveStore {
   readonly #plain: MeteredStore
   readonly #key: Buffer | null
   readonly #environment: Environment
+  readonly #clusterId: () => string | null
   #store: ObjectStore
   #dataKey: Buffer | null = null
   #isIdentified = false
   #hasConditionalWrites = false
 
-  /** `key` is the operator's encryption key, or null for an archive that is not encrypted. */
-  constructor(store: ObjectStore, key: Buffer | null, environment: Environment) {
+  /**
+   * @param key The operator's encryption key, or null for an archive that is not encrypted.
+   * @param clusterId Returns the cluster that writes. Without it, the store owns no object.
+   */
+  constructor(
+    store: ObjectStore,
+    key: Buffer | null,
+    environment: Environment,
+    clusterId = (): string | null => null,
+  ) {
+    this.#clusterId = clusterId
     this.url = store.url
     this.#plain = new MeteredStore(store, environment)
     this.#store = this.#plain
@@ -116,7 +129,8 @@ export class ArchiveStore {
   }
 
   /** Resolves to false if the key is in use. */
-  putIfAbsent(key: string, content: readonly Buffer[]): Promise<boolean> {
+  async putIfAbsent(key: string, content: readonly Buffer[]): Promise<boolean> {
+    await this.requireOwner(key)
     return putIfAbsent(this.#store, key, content)
   }
 
@@ -125,7 +139,8 @@ export class ArchiveStore {
   }
 
   /** Atomically replaces an object. Fails if it no longer has this version, so a late write undoes nothing. */
-  replace(key: string, content: readonly Buffer[], version: string): Promise<void> {
+  async replace(key: string, content: readonly Buffer[], version: string): Promise<void> {
+    await this.requireOwner(key)
     return this.#store.put(key, content, undefined, version)
   }
 
@@ -137,11 +152,24 @@ export class ArchiveStore {
     return this.#store.scan(prefix)
   }
 
-  delete(key: string): Promise<void> {
+  async delete(key: string): Promise<void> {
+    await this.requireOwner(key)
     return this.#store.delete(key)
   }
 
-  /** Resolves to the only cluster that may delete the objects which `clusterId` has written. */
+  /** Rejects unless this cluster may change `key`, which starts with the ID of the cluster that wrote it. */
+  async requireOwner(key: string): Promise<void> {
+    const writer = key.split('/', 1)[0]!
+    const owner = await this.ownerOf(writer)
+    if (owner === this.#clusterId()) return
+    const advice =
+      writer === this.#clusterId()
+        ? `the cluster ${owner} has adopted the archive, so this one changes nothing there; move the clients to that cluster, or undo the adoption`
+        : "erase the key there, or run 'millrace archive adopt' if that cluster is gone"
+    throw new StoreError('rejected', `another cluster owns ${this.url}/${key}: ${advice}`)
+  }
+
+  /** Resolves to the only cluster that may change the objects under the ID `clusterId`. */
   async ownerOf(clusterId: string): Promise<string> {
     return (await this.adoptersOf(clusterId)).at(-1) ?? clusterId
   }

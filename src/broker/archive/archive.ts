@@ -85,19 +85,19 @@ export class Archive {
    * @throws StoreError `rejected` if the key file is missing or invalid
    */
   static async open(dependencies: ArchiveDependencies): Promise<Archive> {
-    const { options, environment, archiveStore } = dependencies
+    const { options, environment, archiveStore, metadata } = dependencies
     const url = options.get('remote.storage.url')
     const store = url === null ? NO_STORE : (archiveStore ?? (await openObjectStore(url, {}, environment)))
     const archive = new Archive(
       dependencies,
-      new ArchiveStore(store, await readKey(dependencies), environment),
+      new ArchiveStore(store, await readKey(dependencies), environment, () => metadata.image.clusterId),
     )
     void archive.#open()
     return archive
   }
 
   /**
-   * Reports a wrong URL or wrong credentials at startup, since the first upload can be days away, and again when the
+   * Reports a wrong URL, wrong credentials or an adoption at startup, since the first upload can be days away, and again when the
    * cluster chooses another archive. It does not stop the broker, because the error can be temporary.
    */
   async #open(): Promise<void> {
@@ -111,6 +111,7 @@ export class Archive {
       if (!(await metadata.barrier.pass())) return
       const id = await identifyArchive(this.context)
       await store.checkConditionalWrites(id)
+      await store.requireOwner(`${metadata.image.clusterId}/`)
       this.#openedId = id
       this.#openError = null
       log.log('info', 'opened the archive', { url: store.url, id })

@@ -8,7 +8,7 @@ import { BlockCache, untilLoaded } from './block-cache.ts'
 import { DownloadThrottle } from './download-throttle.ts'
 
 it.each([null, Buffer.alloc(32)])('downloads blocks into the memory of evicted ones (%#)', async (key) => {
-  const store = new ArchiveStore(new FaultyStore(), key, systemEnvironment)
+  const store = new ArchiveStore(new FaultyStore(), key, systemEnvironment, () => 'c')
   await store.identify(null)
   const batch = encodeBatch({
     records: [{ timestamp: 1, key: null, value: Buffer.alloc(BLOCK_BYTES, 'abc') }],

@@ -123,7 +123,7 @@ export async function eraseObject(
 }
 
 async function eraseVersion(
-  { store, cache, environment, metadata }: ArchiveContext,
+  { store, cache, environment }: ArchiveContext,
   location: ObjectLocation,
   version: string,
   { recordsOf, throttle, isDryRun = false }: EraseOptions,
@@ -146,10 +146,6 @@ async function eraseVersion(
   }
   if (!hadErasedRecords || isDryRun) return { endOffset, timestampMs, hadErasedRecords }
   await throttle(encoder.byteLength)
-  if ((await store.ownerOf(partitionOfKey(key).writer)) !== metadata.image.clusterId)
-    throw new Error(
-      `another cluster owns ${store.url}/${key}: erase the key there, or run 'millrace archive adopt' if that cluster is gone`,
-    )
   await store
     .replace(key, encoder.finish(key, lastEpoch, timestampMs, builtMs), version)
     .finally(() => cache.forget(key))

@@ -94,7 +94,7 @@ export function addArchiveCommands(program: CliCommand): void {
     .option('--confirm <cluster-id>', 'the ID of this cluster; without it, the command is a dry run')
     .httpAction(archiveAdopt)
     .details(
-      'Never adopt the archive on a test restore or a drill: that cluster would delete records that the original still needs. Only one cluster can adopt an archive, and the original then deletes nothing.',
+      'Never adopt the archive on a test restore or a drill: that cluster would delete records that the original still needs. Only one cluster can adopt an archive, and the original then changes nothing in it.',
     )
     .examples('millrace archive adopt', 'millrace archive adopt --confirm=kLrN6Yh0QyOhQ9kYlbHzUg')
 }

@@ -291,9 +291,12 @@ describe('a blocked request does not hold up another one on its partition', () =
     ['x', 'unused'],
     ['unused', 'x'],
   ])('if another cluster owns the objects, with the keys %s and %s', async (...keys) => {
-    const fixture = await startWith(['a'], [MARKER], ['b'])
-    const { store, running } = fixture
-    await store.direct.put(`${running[0]!.broker.broker.clusterId}/adopted-by`, Buffer.from('other'))
+    const original = await startWith(['a'], [MARKER], ['b'])
+    const backups = new MemoryBackups()
+    await original.cluster.done(backups.takeFrom(original.running[0]!.broker))
+    const fixture = await ArchiveFixture.start(0, SETTINGS, original.store)
+    fixture.cluster.environment.advance(120_000)
+    await fixture.join({}, await backups.restore())
     const ids = new Map<string, string>()
     for (const key of keys) ids.set(key, await requestErasure(fixture, [key]))
     await untilErased(fixture, ids.get('unused')!)
