@@ -23,6 +23,24 @@ const RETRY_MS_MIN = 1_000
 const RETRY_MS_MAX = 30_000
 const FOLDER_ID_BYTES = 6
 
+const MISMATCH_LOGS = {
+  damage: {
+    level: 'error',
+    message: "found damage in the archive; uploading the local records again; run 'millrace archive check'",
+  },
+  'other-history': {
+    level: 'warn',
+    message:
+      'found archived records that a rollback, recovery or link repair has discarded; starting a new folder',
+  },
+} as const
+
+/** Why the archive does not continue the log. Intact objects with another history are no damage, and need no repair. */
+interface Mismatch {
+  readonly kind: keyof typeof MISMATCH_LOGS
+  readonly reason: string
+}
+
 /** A new folder that must reach `endOffset` before it replaces the others. See `ArchiveFolder.isDraft`. */
 interface Draft {
   readonly objects: FolderIndex
@@ -160,7 +178,13 @@ export class ArchiveLeader {
     // Only a leader that has been deposed finds a valid archive beyond the end of its log.
     await this.#confirmLeadership()
     if (isIntact) index.closeAt(startOffset)
-    else this.#invalidate(index, `the last object in ${folder.path} is missing or does not match the log`)
+    else if (folder.isBroken || index.endOffset < startOffset)
+      this.#invalidate(index, {
+        kind: 'damage',
+        reason: `the last object in ${folder.path} is missing or corrupt`,
+      })
+    else
+      this.#invalidate(index, { kind: 'other-history', reason: `the log does not continue ${folder.path}` })
     return index
   }
 
@@ -178,12 +202,12 @@ export class ArchiveLeader {
   }
 
   /** Stops using the archive for the offsets that are still local. */
-  #invalidate(index: PartitionIndex, reason: string): void {
+  #invalidate(index: PartitionIndex, { kind, reason }: Mismatch): void {
     const { topic, index: partition, log } = this.#partition
     index.closeAt(log.startOffset)
     this.#invalidIndex = index
-    const fields = { topic, partition, reason, action: "run 'millrace archive check'" }
-    this.#context.log.log('error', 'found damage in the archive; uploading the local records again', fields)
+    const { level, message } = MISMATCH_LOGS[kind]
+    this.#context.log.log(level, message, { topic, partition, reason })
   }
 
   /** The end of the closed segments below the last stable offset. */
@@ -375,11 +399,11 @@ export class ArchiveLeader {
     const from = Math.max(log.startOffset, state.startOffset)
     for (const [key, known] of this.#matching) if (known.endOffset < from) this.#matching.delete(key)
     let offset = Math.max(from, skippedEnd)
-    let damage: string | null = null
+    let mismatch: Mismatch | null = null
     try {
       for await (const [header, start, end] of index.headers(offset, Math.min(endOffset, index.endOffset))) {
         if (!(await this.#hasLocalRecords(index, header, start))) {
-          damage = `${this.#context.store.url}/${header.key} has other records than the log`
+          mismatch = { kind: 'other-history', reason: `${header.key} has other records than the log` }
           break
         }
         offset = end
@@ -387,10 +411,10 @@ export class ArchiveLeader {
     } catch (error) {
       if (!isStoreError(error, 'missing', 'corrupt')) throw error
       await this.#context.store.identify(state.archiveId)
-      damage = messageOf(error)
+      mismatch = { kind: 'damage', reason: messageOf(error) }
     }
-    if (damage !== null && this.#isCurrent) this.#invalidate(index, damage)
-    return damage === null && this.loadedIndex === index && index.openFolder !== null
+    if (mismatch !== null && this.#isCurrent) this.#invalidate(index, mismatch)
+    return mismatch === null && this.loadedIndex === index && index.openFolder !== null
       ? offset
       : log.startOffset
   }

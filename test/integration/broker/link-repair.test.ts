@@ -14,6 +14,7 @@ import { fetchRequest } from '../../../src/kafka-client/consume/fetch-request.ts
 import { Producer } from '../../../src/kafka-client/produce/producer.ts'
 import { decodeRecords } from '../../../src/protocol/records.ts'
 import { FaultyStore } from '../../support/fakes/faulty-store.ts'
+import { recordingLogger } from '../../support/fakes/recording-logger.ts'
 import { WebhookReceiver } from '../../support/fakes/webhook-receiver.ts'
 import { TIERED } from '../../support/fixtures/archive-fixture.ts'
 import { eventually, LinkedCluster } from '../../support/fixtures/linked-cluster.ts'
@@ -85,7 +86,8 @@ describe('link repair', () => {
 
   it('copies a tiered partition again, which its archive and its backups follow', async () => {
     const settings = { 'remote.storage.url': '/archive', 'log.retention.check.interval.ms': '50' }
-    const dependencies = { archiveStore: new FaultyStore() }
+    const { logger, lines } = recordingLogger('info')
+    const dependencies = { archiveStore: new FaultyStore(), logger }
     const [a, b] = await Promise.all([LinkedCluster.start(), LinkedCluster.start({ settings, dependencies })])
     await a.create('orders', 1, { 'segment.ms': '1' })
     await b.mirror(a)
@@ -112,6 +114,7 @@ describe('link repair', () => {
     await a.produce('orders')
     await expectArchived(5)
     expect(partitionOf()).not.toBe(previous)
+    expect(lines.join()).not.toContain('found damage')
     expect((await backups.takeFrom(b.api.brokers[0]!)).partitions).toContainEqual(
       expect.objectContaining({ topic: 'orders', endOffset: 5 }),
     )

@@ -178,7 +178,7 @@ it('does not take an object for damaged if the log is erased while they are comp
   await cluster.until(() => replicas.counters.writtenBytes > 0)
   download.finish()
   await fixture.untilArchived()
-  expect(leader.lines.filter((line) => line.includes('found damage'))).toEqual([])
+  expect(leader.lines.filter((line) => /found (damage|archived records)/.test(line))).toEqual([])
   expect(await fixture.read()).toEqual(['a', 'b'])
 }, 60_000)
 
