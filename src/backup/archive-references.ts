@@ -1,11 +1,11 @@
 import { uuidToString } from '../base/uuid.ts'
-import { archiveStateOf, tieredPartitionsOf } from '../broker/archive/archive-state.ts'
+import { type ArchiveState, archiveStateOf, tieredPartitionsOf } from '../broker/archive/archive-state.ts'
 import type { ArchiveStore } from '../broker/archive/archive-store.ts'
 import { type ArchiveDamage, checkArchive } from '../broker/archive/check-archive.ts'
 import { PartitionIndex } from '../broker/archive/partition-index.ts'
 import type { TopicImage } from '../broker/metadata/metadata-image.ts'
 import { isStoreError, nullIfObjectMissing } from '../storage/objects/object-store.ts'
-import type { ManifestHeader, ManifestPartition } from './repository/manifest.ts'
+import type { ManifestHeader } from './repository/manifest.ts'
 import { partitionRefKey } from './repository/pack-file-compaction.ts'
 import type { Repository } from './repository/repository.ts'
 import { readMetadata } from './restore/backup-reader.ts'
@@ -52,14 +52,13 @@ export async function checkArchiveReferences(
       const state = archiveStateOf(metadata, name)
       if (!state?.archiveId) continue
       if (header === headers.at(-1)) topics.add(topic.name)
-      const entry = entries.get(keyOf(topic, partition))
-      const localStart = entry?.startOffset ?? 0
-      if (archive !== null && entry?.archivedMs !== undefined && state.startOffset < localStart) {
+      const localStart = entries.get(keyOf(topic, partition))?.startOffset ?? 0
+      if (archive !== null && state.lastVerified !== undefined && state.startOffset < localStart) {
         const folders = JSON.stringify(state.folders)
         if (!indexes.has(folders))
           indexes.set(folders, await PartitionIndex.load(archive, { ...state, startOffset: 0 }, partition))
         const offsets = { startOffset: state.startOffset, endOffset: localStart }
-        if (await isArchiveRewritten(indexes.get(folders)!, entry))
+        if (await isArchiveRewritten(indexes.get(folders)!, state))
           add(header, { kind: 'missing', topic: topic.name, partition, ...offsets, message: REWRITTEN })
       }
       const path = state.folders.at(-1)?.path
@@ -83,12 +82,12 @@ export async function checkArchiveReferences(
  */
 export async function isArchiveRewritten(
   index: PartitionIndex,
-  { startOffset, archivedMs }: ManifestPartition,
+  { lastVerified }: ArchiveState,
 ): Promise<boolean> {
   try {
-    if (archivedMs !== undefined)
-      for await (const [header] of index.headers(startOffset - 1, startOffset))
-        return header.timestampMs !== archivedMs
+    if (lastVerified !== undefined)
+      for await (const [header] of index.headers(lastVerified.endOffset - 1, lastVerified.endOffset))
+        return header.timestampMs !== lastVerified.timestampMs
   } catch (error) {
     if (!isStoreError(error, 'missing', 'corrupt')) throw error
   }

@@ -183,7 +183,7 @@ class BackupRun {
 
   /** Updates a partition's entry for a new snapshot, and discards its records if the log has diverged. */
   async #prepare(partition: SnapshotPartition): Promise<void> {
-    const { topic, startOffset, endOffset, leaderEpoch, mirroredEnd, archivedMs } = partition
+    const { topic, startOffset, endOffset, leaderEpoch, mirroredEnd } = partition
     const wasCompacted = (this.#draft.get(partition)?.checksum ?? null) !== null
     // Fetch redacts the metadata log, so its checksums cannot match.
     const isCompacted =
@@ -191,7 +191,7 @@ class BackupRun {
       (wasCompacted || partition.isCompacted || this.#withGaps.has(partitionRefKey(partition)))
     if (isCompacted !== wasCompacted || !(await this.#canResume(partition)))
       this.#draft.reset(partition, startOffset, isCompacted)
-    this.#draft.update(partition, { startOffset, leaderEpoch, mirroredEnd, archivedMs })
+    this.#draft.update(partition, { startOffset, leaderEpoch, mirroredEnd })
     this.#progress.totalOffsetCount += endOffset - this.#draft.get(partition)!.endOffset
   }
 

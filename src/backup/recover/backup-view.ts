@@ -107,7 +107,7 @@ async function unlessRewritten(
   { state, source }: ArchivedPart,
 ): Promise<ArchivedPart> {
   const isReferenced = source.from < entry.startOffset
-  if (!(isReferenced && source.index && (await isArchiveRewritten(source.index, entry))))
+  if (!(isReferenced && source.index && (await isArchiveRewritten(source.index, state))))
     return { state, source }
   if (skipsMissing) return { state, source: { ...source, to: entry.startOffset, index: null } }
   throw new StoreError(

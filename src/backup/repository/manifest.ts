@@ -56,8 +56,6 @@ export interface ManifestPartition extends PartitionRef {
   readonly lastChecksum: number
   /** The offset below which records come from another cluster. See `Mark.mirroredEnd`. */
   readonly mirroredEnd?: number | undefined
-  /** Identifies the archived object before `startOffset`. See `ArchiveTier.archivedMs`. */
-  readonly archivedMs?: number | undefined
 }
 
 /** Summary of a backup, stored in the first line of its manifest so that backups can be listed cheaply. */
@@ -176,7 +174,6 @@ const PARTITION_SCHEMA = tuple('partition', [
   { ...CHECKSUM_SCHEMA, nullable: true },
   CHECKSUM_SCHEMA,
   { ...integer('end of the mirrored records', 0, Number.MAX_SAFE_INTEGER), nullable: true },
-  { ...integer('timestamp of the archived records', 0, Number.MAX_SAFE_INTEGER), nullable: true },
 ])
 const TOPIC_SCHEMA = tuple('topic', [
   matching('topic name', PRINTABLE),
@@ -238,7 +235,6 @@ type PartitionRow = [
   number | null,
   number,
   number | null,
-  number | null,
 ]
 type TopicEntry = [topic: string, topicId: string, rows: PartitionRow[]]
 type ManifestBody = Pick<BackupManifest, 'packs' | 'sweep' | 'erasures' | 'deletedTopics'> & {
@@ -274,7 +270,7 @@ export function summarizeBehindPartitions(
 /**
  * Encodes a manifest as one JSON header line followed by a gzipped JSON body. The body groups partitions by
  * topic: `[topic, id, [[partition, leaderEpoch, startOffset, endOffset, packOrderMin, lastEpoch, isBehind,
- * checksum, lastChecksum, mirroredEnd, archivedMs], …]]`. `isBehind` is 0 or 1.
+ * checksum, lastChecksum, mirroredEnd], …]]`. `isBehind` is 0 or 1.
  */
 export function encodeManifest(backup: BackupManifest): Buffer {
   const { partitions, packs, sweep, erasures, deletedTopics } = backup
@@ -294,7 +290,6 @@ export function encodeManifest(backup: BackupManifest): Buffer {
       checksum,
       lastChecksum,
       mirroredEnd,
-      rest.archivedMs ?? null,
     ])
   }
   const body = gzipSync(
@@ -407,7 +402,6 @@ function partitionsOf(name: string, [topic, topicId, rows]: TopicEntry): Manifes
       checksum,
       lastChecksum,
       mirroredEnd,
-      archivedMs,
     ]) => {
       if (endOffset < startOffset || endOffset > startOffset + OFFSET_COUNT_MAX)
         throw invalidFieldError(name, 'end offset')
@@ -425,7 +419,6 @@ function partitionsOf(name: string, [topic, topicId, rows]: TopicEntry): Manifes
         checksum,
         lastChecksum,
         ...(mirroredEnd !== null && { mirroredEnd }),
-        ...(archivedMs !== null && { archivedMs }),
       }
     },
   )

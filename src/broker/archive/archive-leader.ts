@@ -81,8 +81,6 @@ export class ArchiveLeader {
   readonly #matching = new Map<string, ObjectHeader>()
   /** The index whose newest folder must be replaced. Until a new folder is stored, other leaders would trust it. */
   #invalidIndex: PartitionIndex | null = null
-  /** The header of the object before the local log at the last listing. Unlike those in `#matching`, it was not compared. */
-  #preceding: ObjectHeader | null = null
   /** The end of the archive at the last listing. */
   #listedEnd = 0
   #draft: Draft | null = null
@@ -160,14 +158,6 @@ export class ArchiveLeader {
     const index = await PartitionIndex.load(this.#context.store, state, partition)
     const folder = index.openFolder
     this.#listedEnd = index.endOffset
-    const preceding =
-      state !== null && state.startOffset < startOffset ? index.findObject(startOffset - 1) : null
-    this.#preceding =
-      preceding &&
-      (await readHeader(this.#context.store, preceding).catch((error: unknown) => {
-        if (isStoreError(error, 'missing', 'corrupt')) return null
-        throw error
-      }))
     if (state === null || folder === null) return index
     const isUsable = !folder.isBroken && this.#matchesLog(folder)
     index.trimBelow(state.startOffset)
@@ -333,6 +323,9 @@ export class ArchiveLeader {
       archiveId,
       startOffset: wasDeletedBeforeTiering ? from : Math.min(state?.startOffset ?? from, from),
       localStartMax,
+      // The new folder can divide the same records into other objects.
+      lastVerified:
+        state?.lastVerified && state.lastVerified.endOffset <= from ? state.lastVerified : undefined,
       folders: [...closeFolders(earlier, from), { path, startOffset: from, endOffset: null }],
       deletions,
     }
@@ -429,19 +422,13 @@ export class ArchiveLeader {
     const { log } = this.#partition
     const isVerified = () => this.#isCurrent && index !== null && this.#isValid(index)
     if (verified <= log.startOffset) return verified
-    await updateArchiveState(this.#context.metadata, this.name, (state) =>
-      state !== null && isVerified() && verified > localDeletionEndOf(state)
-        ? { ...state, localStartMax: verified }
-        : state,
-    )
+    await updateArchiveState(this.#context.metadata, this.name, (state) => {
+      if (state === null || !isVerified() || verified <= localDeletionEndOf(state)) return state
+      const header = this.#matching.get(index!.objectAt(verified - 1).key)
+      const lastVerified = header && { endOffset: verified, timestampMs: header.timestampMs }
+      return { ...state, localStartMax: verified, lastVerified }
+    })
     return isVerified() ? verified : log.startOffset
-  }
-
-  /** See `ArchiveTier.archivedMs`. */
-  get archivedMs(): number | null {
-    const object = this.loadedIndex?.findObject(this.#partition.log.startOffset - 1)
-    const header = object && (this.#matching.get(object.key) ?? this.#preceding)
-    return header && header.key === object.key ? header.timestampMs : null
   }
 
   /** Removes a discarded history from the index. That reaches to the last listed object, so one download suffices. */

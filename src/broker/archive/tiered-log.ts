@@ -120,10 +120,6 @@ export class TieredLog implements ArchiveTier {
     return Math.max(this.#guard.allowedOffset(offset), Math.min(offset, this.#storedStartOffset ?? 0))
   }
 
-  get archivedMs(): number | null {
-    return this.#currentLeader?.archivedMs ?? null
-  }
-
   get error(): string | null {
     const leader = this.#currentLeader
     const verifyError = this.#verifyFailure?.leader === leader ? this.#verifyFailure.reason : null

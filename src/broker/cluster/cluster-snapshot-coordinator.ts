@@ -364,7 +364,7 @@ export class ClusterSnapshotCoordinator {
         missing.push({ topic, topicId, partition })
         return
       }
-      const [leader, [, , leaderEpoch, startOffset, endOffset, isCompacted, mirroredEnd, archivedMs]] = report
+      const [leader, [, , leaderEpoch, startOffset, endOffset, isCompacted, mirroredEnd]] = report
       partitions.push({
         topic,
         topicId,
@@ -375,7 +375,6 @@ export class ClusterSnapshotCoordinator {
         endOffset,
         isCompacted,
         ...(typeof mirroredEnd === 'number' && { mirroredEnd }),
-        ...(typeof archivedMs === 'number' && { archivedMs }),
       })
     }
     add(METADATA_TOPIC, METADATA_TOPIC_ID, METADATA_PARTITION.topicId, 0)

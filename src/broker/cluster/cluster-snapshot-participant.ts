@@ -29,16 +29,13 @@ export type CommittedPartitionRange = readonly [
   endOffset: number,
   isCompacted: boolean,
   mirroredEnd?: number | null,
-  archivedMs?: number | null,
 ]
 
 /** Validates a partition range received from another broker. */
 export function isCommittedPartitionRange(value: unknown): value is CommittedPartitionRange {
   if (!Array.isArray(value) || value.length < 6 || !isUuid(value[0])) return false
   for (let position = 1; position < 5; position++) if (!isIntegerAtLeast(value[position], 0)) return false
-  return (
-    typeof value[5] === 'boolean' && isIntegerAtLeast(value[6] ?? 0, 0) && isIntegerAtLeast(value[7] ?? 0, 0)
-  )
+  return typeof value[5] === 'boolean' && isIntegerAtLeast(value[6] ?? 0, 0)
 }
 
 /** Pauses and resumes commits on all partition leaders of a broker. */
@@ -125,7 +122,6 @@ export class ClusterSnapshotParticipant {
           endOffset,
           config.isCompacted || mayHaveGaps(log),
           replica.consensus.committedMark.mirroredEnd ?? null,
-          partition.archive?.archivedMs ?? null,
         ]
       })
   }

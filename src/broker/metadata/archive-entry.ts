@@ -48,6 +48,11 @@ export interface ArchiveState {
   readonly startOffset: number
   /** The offset below which replicas may have deleted their local copies of archived records. Default: 0. */
   readonly localStartMax?: number | undefined
+  /**
+   * The end of the last verification before a local deletion, and the largest timestamp in the object before that offset.
+   * A rollback of the archive gives the same names to other objects, and this shows it to the readers of a backup.
+   */
+  readonly lastVerified?: { readonly endOffset: number; readonly timestampMs: number } | undefined
   /** The drafts, and then the other folders, oldest first. */
   readonly folders: readonly ArchiveFolder[]
   /** Oldest first. */
@@ -78,6 +83,7 @@ const isState = objectOf<ArchiveState>({
   archiveId: nullOr(boundedString(64)),
   startOffset: isOffset,
   localStartMax: optional(isOffset),
+  lastVerified: optional(objectOf({ endOffset: isOffset, timestampMs: integerInRange(0) })),
   folders: listOf(
     objectOf<ArchiveFolder>({
       path: isFolderPath,

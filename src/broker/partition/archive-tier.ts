@@ -34,11 +34,6 @@ export interface ArchiveTier {
   readonly startOffset: number | null
   /** Null unless the topic is tiered and this replica is its leader. */
   readonly status: ArchiveStatus | null
-  /**
-   * The largest timestamp in the archived object that has the offset before the local log, or null unless this leader has
-   * read its header. A backup stores it, because a rollback of the archive gives the same names to other objects.
-   */
-  readonly archivedMs: number | null
   /** Why this replica cannot upload or delete its local records, or null. */
   readonly error: string | null
   /**

@@ -218,7 +218,6 @@ function snapshotFromResponse(snapshot: Snapshot): ClusterSnapshot {
       endOffset: entry.end_offset,
       isCompacted: entry.compacted,
       mirroredEnd: entry.mirrored_end_offset ?? undefined,
-      archivedMs: entry.archived_timestamp_ms ?? undefined,
     })),
     skippedPartitions: snapshot.skipped_partitions.map(({ topic, topic_id: topicId, partition }) => ({
       topic,

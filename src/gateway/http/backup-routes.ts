@@ -82,9 +82,6 @@ const SNAPSHOT = object('Snapshot', {
           mirrored_end_offset: nullableInteger(
             'The offset below which records come from another cluster: 2^53 - 1 for a mirror, and null if the partition was never one.',
           ),
-          archived_timestamp_ms: nullableInteger(
-            'The largest timestamp in the archived object that precedes `start_offset`, or null if there is none or the leader does not know it.',
-          ),
         },
       }),
     },
@@ -193,7 +190,6 @@ const DOCS = {
             end_offset: 48_210,
             compacted: true,
             mirrored_end_offset: null,
-            archived_timestamp_ms: null,
           },
         ],
         skipped_partitions: [],
@@ -343,7 +339,6 @@ function snapshotJson(snapshot: ClusterSnapshot) {
       end_offset: partition.endOffset,
       compacted: partition.isCompacted,
       mirrored_end_offset: partition.mirroredEnd ?? null,
-      archived_timestamp_ms: partition.archivedMs ?? null,
     })),
     skipped_partitions: skippedPartitions.map(partitionJson),
   }

@@ -16,8 +16,6 @@ export interface SnapshotPartition extends NamedPartition {
   readonly isCompacted: boolean
   /** The offset below which records come from another cluster. Absent if the partition was never a mirror. */
   readonly mirroredEnd?: number | undefined
-  /** See `ArchiveTier.archivedMs`. */
-  readonly archivedMs?: number | undefined
 }
 
 /**

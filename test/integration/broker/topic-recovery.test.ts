@@ -17,6 +17,7 @@ import { openCluster } from '../../support/clients/connect-kafka-client.ts'
 import { batchOf, createTopics, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
 import { jsonOf, runCli } from '../../support/clients/run-cli.ts'
 import { TransactionalClient } from '../../support/clients/transactional-client.ts'
+import { OUTAGE } from '../../support/fakes/faulty-store.ts'
 import { ArchiveFixture, OFFSETS, TIERED } from '../../support/fixtures/archive-fixture.ts'
 import { requestErasure, untilErased } from '../../support/fixtures/erasure.ts'
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
@@ -629,10 +630,12 @@ it('reports that a backup lacks its archived records after a rollback of the dis
   const snapshot = await takeDiskSnapshot(fixture)
   await fixture.archive('discarded')
   await original.backUp()
-  // A new leader has not uploaded the object itself.
+  // A new leader has neither uploaded the object itself nor seen it.
+  fixture.store.fault = OUTAGE
   await takeDiskSnapshot(fixture)
-  await fixture.eventually(() => fixture.read(), ['a', 'discarded'])
+  await fixture.eventually(() => fixture.offset(OFFSETS.latest), 2)
   await original.backUp()
+  fixture.store.fault = null
   const beforeRollback = await original.mark()
   expect(await original.run('verify', '--archive ARCHIVE')).toMatch(/checked it: 0 gaps/)
   await fixture.store.take((await fixture.store.recordKeys())[1]!)
