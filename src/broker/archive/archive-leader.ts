@@ -4,10 +4,11 @@ import { isSameJson } from '../../base/collections.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { SerialQueue } from '../../base/serial-queue.ts'
 import { uuidToString } from '../../base/uuid.ts'
+import type { EpochStart } from '../../raft/model/term-marks.ts'
 import { segmentIndexOf } from '../../storage/log/log-reader.ts'
 import { isStoreError } from '../../storage/objects/object-store.ts'
 import { erasureOf, isInvalidErasure } from '../erasure/stored-erasure.ts'
-import { ARCHIVE_STATES } from '../metadata/archive-entry.ts'
+import { ARCHIVE_STATES, ARCHIVED_EPOCHS_MAX } from '../metadata/archive-entry.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { ArchiveContext } from './archive-context.ts'
 import { identifyArchive } from './archive-identity.ts'
@@ -52,6 +53,17 @@ interface Draft {
 /** Returns the offset below which any replica may have deleted its local records. */
 function localDeletionEndOf(state: ArchiveState | null): number {
   return Math.max(state?.startOffset ?? 0, state?.localStartMax ?? 0)
+}
+
+/** Returns `ArchiveState.epochs` up to `endOffset`. For its own offsets the log decides, because they can have been reused. */
+function epochsBelow(endOffset: number, state: ArchiveState | null, log: Partition['log']): EpochStart[] {
+  const archived = state?.epochs?.filter(({ startOffset }) => startOffset < log.startOffset) ?? []
+  const local = log.marks
+    .epochs()
+    .map(({ epoch, startOffset }) => ({ epoch, startOffset: Math.max(startOffset, log.startOffset) }))
+  const isUsed = ({ epoch, startOffset }: EpochStart, index: number, all: EpochStart[]) =>
+    epoch !== all[index - 1]?.epoch && startOffset < endOffset
+  return [...archived, ...local].filter(isUsed).slice(-ARCHIVED_EPOCHS_MAX)
 }
 
 /** Returns whether the state has only its open folder, and no leader has allowed a local deletion since that started. */
@@ -326,6 +338,7 @@ export class ArchiveLeader {
       // The new folder can divide the same records into other objects.
       lastVerified:
         state?.lastVerified && state.lastVerified.endOffset <= from ? state.lastVerified : undefined,
+      epochs: epochsBelow(localStartMax, state, log),
       folders: [...closeFolders(earlier, from), { path, startOffset: from, endOffset: null }],
       deletions,
     }
@@ -426,7 +439,7 @@ export class ArchiveLeader {
       if (state === null || !isVerified() || verified <= localDeletionEndOf(state)) return state
       const header = this.#matching.get(index!.objectAt(verified - 1).key)
       const lastVerified = header && { endOffset: verified, timestampMs: header.timestampMs }
-      return { ...state, localStartMax: verified, lastVerified }
+      return { ...state, localStartMax: verified, lastVerified, epochs: epochsBelow(verified, state, log) }
     })
     return isVerified() ? verified : log.startOffset
   }

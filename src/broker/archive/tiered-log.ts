@@ -4,6 +4,7 @@ import { sumBy } from '../../base/collections.ts'
 import { messageOf } from '../../base/errors.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
+import type { EpochStart } from '../../raft/model/term-marks.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
 import type { TimestampLookupResult } from '../../storage/log/log.ts'
 import type { SegmentRetentionInfo } from '../../storage/log/retention.ts'
@@ -118,6 +119,14 @@ export class TieredLog implements ArchiveTier {
     // A new leader must know the start of an ordinary topic when it serves its first request.
     if (this.#name === null && this.#partition.replica.consensus.isRaftLeader) return offset
     return Math.max(this.#guard.allowedOffset(offset), Math.min(offset, this.#storedStartOffset ?? 0))
+  }
+
+  get epochs(): readonly EpochStart[] {
+    const name = this.#name
+    const { image } = this.#context.metadata
+    if (name === null || ARCHIVE_STATES.isInvalid(image, name)) return []
+    const localStart = this.#partition.log.startOffset
+    return archiveStateOf(image, name)?.epochs?.filter(({ startOffset }) => startOffset < localStart) ?? []
   }
 
   get error(): string | null {

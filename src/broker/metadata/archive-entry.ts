@@ -9,6 +9,7 @@ import {
   optional,
 } from '../../base/peer-schemas.ts'
 import { type Uuid, uuidFromString } from '../../base/uuid.ts'
+import type { EpochStart } from '../../raft/model/term-marks.ts'
 import { ARCHIVE_ENTRY_PREFIX } from '../options/tiered-configs.ts'
 import { ClusterEntryType } from './cluster-entry.ts'
 
@@ -53,6 +54,8 @@ export interface ArchiveState {
    * A rollback of the archive gives the same names to other objects, and this shows it to the readers of a backup.
    */
   readonly lastVerified?: { readonly endOffset: number; readonly timestampMs: number } | undefined
+  /** The leader epochs of the offsets below `localStartMax`, oldest first. The log forgets them with its segments. */
+  readonly epochs?: readonly EpochStart[] | undefined
   /** The drafts, and then the other folders, oldest first. */
   readonly folders: readonly ArchiveFolder[]
   /** Oldest first. */
@@ -60,6 +63,9 @@ export interface ArchiveState {
   /** The progress of open erasure requests. A new folder resets it. */
   readonly erased?: readonly ErasureMark[] | undefined
 }
+
+/** Limits the size of a state. The oldest epochs are dropped first. */
+export const ARCHIVED_EPOCHS_MAX = 32
 
 const FOLDER_PATH = /^[\w-]+\/[\w-]+\/\d+\/[0-9a-f]+\/$/
 
@@ -84,6 +90,9 @@ const isState = objectOf<ArchiveState>({
   startOffset: isOffset,
   localStartMax: optional(isOffset),
   lastVerified: optional(objectOf({ endOffset: isOffset, timestampMs: integerInRange(0) })),
+  epochs: optional(
+    listOf(objectOf({ epoch: integerInRange(-1, 2 ** 31 - 1), startOffset: isOffset }), ARCHIVED_EPOCHS_MAX),
+  ),
   folders: listOf(
     objectOf<ArchiveFolder>({
       path: isFolderPath,

@@ -1,3 +1,4 @@
+import type { EpochStart } from '../../raft/model/term-marks.ts'
 import type { TimestampLookupResult } from '../../storage/log/log.ts'
 import type { PartitionRead } from './partition-read.ts'
 import type { Isolation } from './replica.ts'
@@ -34,6 +35,8 @@ export interface ArchiveTier {
   readonly startOffset: number | null
   /** Null unless the topic is tiered and this replica is its leader. */
   readonly status: ArchiveStatus | null
+  /** The known leader epochs that start below the local log, oldest first. They need no request to the archive. */
+  readonly epochs: readonly EpochStart[]
   /** Why this replica cannot upload or delete its local records, or null. */
   readonly error: string | null
   /**

@@ -175,7 +175,7 @@ async function resolveOffset(
     case EARLIEST_LOCAL:
       if (partition.archive?.startOffset === null) await partition.archive.confirmMetadata()
       result.offset = (requested.timestamp === EARLIEST ? partition : replica).reportedStartOffset
-      result.leaderEpoch = log.marks.termAt(result.offset)
+      result.leaderEpoch = leaderEpochAt(partition, result.offset)
       if (result.offset < 0) result.errorCode = ERROR_CODES.OFFSET_NOT_AVAILABLE
       return
     case LATEST_TIERED:
@@ -211,5 +211,12 @@ async function resolveTieredOffset(
   if (endOffset === null) result.errorCode = ERROR_CODES.KAFKA_STORAGE_ERROR
   else if (timestamp === LATEST_TIERED) result.offset = endOffset - 1
   else if (startOffset < log.endOffset) result.offset = Math.max(endOffset, startOffset)
-  if (result.offset >= startOffset) result.leaderEpoch = log.marks.termAt(result.offset)
+  if (result.offset >= startOffset) result.leaderEpoch = leaderEpochAt(partition, result.offset)
+}
+
+/** Returns the leader epoch of the record at an offset (KIP-320), or -1 if that is unknown. */
+function leaderEpochAt(partition: Partition, offset: number): number {
+  const { log, archive, config } = partition
+  if (partition.isLocal(offset) || config.archiveEpoch === null) return log.marks.termAt(offset)
+  return archive?.epochs.findLast(({ startOffset }) => startOffset <= offset)?.epoch ?? -1
 }

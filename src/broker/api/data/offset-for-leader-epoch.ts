@@ -43,10 +43,23 @@ export function offsetForLeaderEpochHandler(registry: PartitionRegistry): Handle
  * A consumer that comes from the source of a mirror sends an epoch of that cluster, which means nothing here.
  * Mirrored records are never replaced, so no epoch ends before them.
  */
-function endOfEpoch({ log, replica }: Partition, requested: number): { epoch: number; endOffset: number } {
+function endOfEpoch(partition: Partition, requested: number): { epoch: number; endOffset: number } {
+  const { log } = partition
   const { term, mirroredEnd } = log.marks.last()
-  const found = replica.endOfEpoch(requested)
+  const found = endOfOwnEpoch(partition, requested)
   if (mirroredEnd === undefined || requested < 0) return found
   const endOffset = Math.max(found.endOffset, Math.min(mirroredEnd, log.endOffset))
   return { epoch: found.epoch < 0 ? term : found.epoch, endOffset }
+}
+
+/** For an epoch that is older than the local log, the replica knows only an upper bound, which the archived epochs lower. */
+function endOfOwnEpoch({ log, replica, archive, startOffset }: Partition, requested: number) {
+  const local = replica.endOfEpoch(requested)
+  if (archive === null || requested <= 0 || requested >= log.marks.first().term) return local
+  const { epochs } = archive
+  const end = epochs.find(({ epoch }) => epoch > requested)?.startOffset ?? local.endOffset
+  return {
+    epoch: epochs.findLast(({ epoch }) => epoch <= requested)?.epoch ?? requested,
+    endOffset: Math.max(end, startOffset),
+  }
 }
