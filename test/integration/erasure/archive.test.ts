@@ -283,8 +283,9 @@ it('never changes an object that another cluster owns', async () => {
     async () => fixture.running[0]!.lines.join().includes('another cluster owns'),
     true,
   )
+  // The cluster can neither erase the partition nor store the request in the archive.
   expect([await pendingCopies(fixture, id), await objectsWithMarker(fixture.store, MARKER)]).toEqual([
-    ['archive null'],
+    ['archive null', 'archive null'],
     1,
   ])
 })
