@@ -17,7 +17,7 @@ import { corruptPartitionError, readMetadata } from '../restore/backup-reader.ts
 import type { ReadOptions, Source } from './source-reader.ts'
 
 /** Limits what forged metadata can make a recovery allocate. */
-const PARTITIONS_MAX = 100_000
+export const PARTITIONS_MAX = 100_000
 
 /** Stands for an invalid state. It locates no object, so every offset below the backup's own records is a gap. */
 const UNKNOWN_STATE: ArchiveState = { topic: '', archiveId: null, startOffset: 0, folders: [], deletions: [] }
@@ -143,13 +143,16 @@ async function openArchived(
     )
   const listed = { ...state, startOffset: includesDeleted ? 0 : state.startOffset }
   const index = archive && (await PartitionIndex.load(archive, listed, partition))
-  // The end of an object with a corrupt header is unknown, but the object has at least one offset.
-  const listedEnd = (index?.endOffset ?? 0) + (index?.openFolder?.isBroken ? 1 : 0)
   const from = Math.min(
     localStart,
     state.startOffset,
     includesDeleted ? (folders[0]?.startOffset ?? localStart) : localStart,
   )
-  const to = Math.max(localStart, listedEnd, last?.startOffset ?? 0)
+  const to = Math.max(localStart, index ? listedEndOf(index) : 0, last?.startOffset ?? 0)
   return { state, source: { kind: 'archive', from, to, index } }
+}
+
+/** The end of an object with a corrupt header is unknown, but the object has at least one offset. */
+export function listedEndOf(index: PartitionIndex): number {
+  return index.endOffset + (index.openFolder?.isBroken ? 1 : 0)
 }

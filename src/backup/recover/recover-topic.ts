@@ -127,9 +127,7 @@ class Recovery {
       )
     const untilMs = resumed?.plan.atMs ?? until?.ms ?? Number.POSITIVE_INFINITY
     const wanted = { topic, untilMs, topicId: resumed?.plan.topicId ?? topicId }
-    const backups = await selectBackups(repository, wanted, (error) =>
-      log(`skipped a corrupt backup: ${error}`),
-    )
+    const backups = await selectBackups(this.#options, wanted)
     const forks = resumed?.progress.map((partition) => partition.forks) ?? null
     const sources = { ...this.#options, store: repository.store }
     const history = await TopicHistory.open(sources, backups, forks)

@@ -1,4 +1,3 @@
-import { archiveStatesOf } from '../../broker/archive/archive-state.ts'
 import { readArchivedErasures } from '../../broker/archive/archived-erasures.ts'
 import { erasuresOf } from '../../broker/erasure/stored-erasure.ts'
 import {
@@ -47,18 +46,32 @@ export async function readRecoveryErasures(
     .map((erasure) =>
       absentIds.has(erasure.id) && !isKept(erasure) ? withTopic(erasure, limitToOlderRecords) : erasure,
     )
-  const archiveId = [...archiveStatesOf(metadata)].find(({ id, state }) => id === topicId && state.archiveId)
-    ?.state.archiveId
-  if (archive !== null && archiveId) {
-    await archive.identify(archiveId)
+  // `scanArchive` has identified the archive.
+  if (archive !== null) {
     const { own, adopters } = await readArchivedErasures(archive, newest.clusterId)
     // The newest backup lacks an earlier request only if that has expired or was rolled back.
     erasures.push(...own.filter(({ createdMs }) => createdMs >= newest.takenAtMs))
     // A successor has made its own requests after this cluster was lost, so they cover all its records.
+    const isKnown = backups.some((backup) =>
+      [...backup.partitions, ...(backup.deletedTopics ?? [])].some((entry) => entry.topicId === topicId),
+    )
     const knownIds = new Set([...erasures, ...kept, ...own].map(({ id }) => id))
     for (const erasure of adopters.filter(({ id }) => !knownIds.has(id)))
-      erasures.push(withTopic(erasure, (topic) => ({ ...topic, coversAll: topic.offsets === undefined })))
+      erasures.push(
+        withTopic(isKnown ? erasure : withUnknownTopic(erasure, topicId), (topic) => ({
+          ...topic,
+          coversAll: topic.offsets === undefined,
+        })),
+      )
   }
   for (const backup of backups) erasures = coverEarlierBackup(erasures, backup)
   return new ErasureFilter([...erasures, ...kept].filter(({ kind }) => kind === 'keys'))
+}
+
+/** A restored cluster cannot name a topic that was created after its backup, so each of its requests counts for that topic. */
+function withUnknownTopic(erasure: Erasure, id: string): Erasure {
+  const isFollowUp = erasure.topics.every(
+    ({ offsets, origins }) => offsets !== undefined || origins !== undefined,
+  )
+  return isFollowUp ? erasure : { ...erasure, topics: [{ id, name: '', endOffsets: [] }] }
 }

@@ -1,12 +1,21 @@
 import { chunksOf, getOrCreate } from '../../base/collections.ts'
+import type { ArchiveStore } from '../../broker/archive/archive-store.ts'
 import { METADATA_TOPIC } from '../../broker/metadata/internal-topics.ts'
 import { nullIfObjectMissing, StoreError } from '../../storage/objects/object-store.ts'
 import { type BackupManifest, headerOf, type ManifestHeader } from '../repository/manifest.ts'
 import type { Repository } from '../repository/repository.ts'
+import { type ScannedFolder, scanArchive } from './scan-archive.ts'
 
 const MANIFESTS_IN_MEMORY_MAX = 16
 
 type OnCorrupt = (message: string) => void
+
+/** The places in which a recovery searches for its topic. */
+interface Places {
+  readonly repository: Repository
+  readonly archive: ArchiveStore | null
+  readonly log: (message: string) => void
+}
 
 /** Another topic that has or had the requested name. */
 export interface OtherTopic {
@@ -27,6 +36,8 @@ export interface SelectedBackups {
    * partition has no such backup, the list ends with the backup that has the archive state of the deleted topic.
    */
   readonly later: readonly BackupManifest[]
+  /** The topic's folders in the archive, oldest first. */
+  readonly folders: readonly ScannedFolder[]
   readonly hasEarlier: boolean
   /** Yields the topic's backups that are older than `before`, newest first. */
   earlier(): AsyncGenerator<BackupManifest>
@@ -41,7 +52,7 @@ interface Generation {
   readonly topicId: string
   /** The backups that have the topic, with the numbers of its offline partitions. */
   readonly backups: { readonly header: ManifestHeader; readonly behind: readonly number[] }[]
-  /** The first backup that lists the topic as deleted. */
+  /** The first backup that lists the topic as deleted. If only the archive has the topic, it is the newest backup. */
   listedIn: ManifestHeader | null
   /** The time of the first backup after the deletion, or null if the newest backup has the topic. */
   goneMs: number | null
@@ -49,16 +60,18 @@ interface Generation {
 
 /**
  * Finds the topic that last had the name `topic` in a backup at or before `untilMs`, or else the first one after it.
- * With `topicId`, ignores all other topics of that name.
- * @throws StoreError `missing` if no backup has the topic
+ * A topic that only the archive has counts from its last upload to its oldest folder. With `topicId`, ignores all other topics
+ * of that name.
+ * @throws StoreError `missing` if neither a backup nor the archive has the topic
  */
 export async function selectBackups(
-  repository: Repository,
+  places: Places,
   wanted: { readonly topic: string; readonly untilMs: number; readonly topicId: string | undefined },
-  onCorrupt: OnCorrupt,
 ): Promise<SelectedBackups> {
+  const { repository, log } = places
+  const onCorrupt = (error: string) => log(`skipped a corrupt backup: ${error}`)
   const { topic, untilMs } = wanted
-  const { generations, generationAt } = await findGenerations(repository, topic, onCorrupt)
+  const { generations, generationAt, folders } = await findGenerations(places, topic, onCorrupt)
   const chosen =
     wanted.topicId === undefined
       ? generationAt(untilMs)
@@ -83,6 +96,7 @@ export async function selectBackups(
   return {
     ...{ topicId, before, hasEarlier: older.length > 0, others: others.reverse() },
     later: await repository.read(laterBackupsOf(chosen, position)),
+    folders: folders.filter((folder) => folder.topicId === topicId),
     earlier: () => readUnpruned(repository, older.toReversed(), onCorrupt),
     timestampMax: isGone ? Number.POSITIVE_INFINITY : untilMs,
   }
@@ -106,21 +120,23 @@ function laterBackupsOf({ backups, listedIn }: Generation, position: number): Ma
 }
 
 /** Returns the topics that have had a name, oldest first, and a function that selects one by time. */
-async function findGenerations(repository: Repository, topic: string, onCorrupt: OnCorrupt) {
+async function findGenerations({ repository, archive, log }: Places, topic: string, onCorrupt: OnCorrupt) {
   const byId = new Map<string, Generation>()
   const marks: { readonly atMs: number; readonly generation: Generation }[] = []
-  const mark = (topicId: string, atMs: number): Generation => {
+  const mark = (topicId: string, atMs: number, position = marks.length): Generation => {
     const generation = getOrCreate(byId, topicId, () => ({
       topicId,
       backups: [],
       listedIn: null,
       goneMs: null,
     }))
-    marks.push({ atMs, generation })
+    marks.splice(position, 0, { atMs, generation })
     return generation
   }
   let current: Generation | null = null
+  let newest: BackupManifest | null = null
   for await (const backup of readUnpruned(repository, await repository.listHeaders(onCorrupt), onCorrupt)) {
+    newest = backup
     const header = headerOf(backup)
     if (current !== null) current.goneMs = header.takenAtMs
     for (const { topicId, noticedMs, isArchived } of backup.deletedTopics?.filter(
@@ -139,9 +155,15 @@ async function findGenerations(repository: Repository, topic: string, onCorrupt:
     })
     Object.assign(current, { listedIn: null, goneMs: null })
   }
+  const folders = archive && newest ? await scanArchive(archive, newest, topic, log) : []
+  for (const { topicId, builtMs } of folders) {
+    if (byId.has(topicId)) continue
+    const position = marks.findLastIndex(({ atMs }) => atMs <= builtMs) + 1
+    mark(topicId, builtMs, position).listedIn = headerOf(newest!)
+  }
   const generationAt = (untilMs: number) =>
     (marks.findLast(({ atMs }) => atMs <= untilMs) ?? marks[0])?.generation
-  return { generations: [...byId.values()], generationAt }
+  return { generations: [...new Set(marks.map(({ generation }) => generation))], generationAt, folders }
 }
 
 /** Yields manifests, except those that a prune has deleted since they were listed. */

@@ -1,3 +1,4 @@
+import { groupBy } from '../../base/collections.ts'
 import type { ArchiveState } from '../../broker/archive/archive-state.ts'
 import type { ArchiveDeletion } from '../../broker/metadata/archive-entry.ts'
 import { StoreError } from '../../storage/objects/object-store.ts'
@@ -5,6 +6,7 @@ import type { BackupManifest, ManifestPartition } from '../repository/manifest.t
 import { hasSameMetadataLog } from '../track-deleted-topics.ts'
 import { type BackupView, openView, type PartitionView } from './backup-view.ts'
 import { findFork, readDigests } from './find-fork.ts'
+import { openFolder, type ScannedFolder } from './scan-archive.ts'
 import type { SelectedBackups } from './select-backups.ts'
 import {
   type Cursor,
@@ -68,7 +70,12 @@ export class TopicHistory {
     const backups = before === null ? [...later] : [before, ...later]
     const views: BackupView[] = []
     for (const backup of backups) views.push(await openView(options, backup, topicId, backup !== before))
-    const count = Math.max(forks?.length ?? 0, ...views.map(({ partitions }) => partitions.length))
+    const newer = foldersAfter(views.at(-1)!, backups.at(-1)!, selected.folders)
+    const counts = [
+      ...views.map(({ partitions }) => partitions.length),
+      ...Array.from(newer.keys(), (index) => index + 1),
+    ]
+    const count = Math.max(forks?.length ?? 0, ...counts)
     if (count === 0)
       throw new StoreError('missing', `no records of the deleted topic ${options.topic} are left`)
     const joins: PartitionJoin[] = []
@@ -76,6 +83,7 @@ export class TopicHistory {
       const join = new PartitionJoin(options, partition, selected, forks && (forks[partition] ?? []))
       for (const view of views.flatMap(({ partitions }) => partitions[partition] ?? []))
         await (view.backup === before ? join.begin(view) : join.continueWith(view))
+      for (const folder of newer.get(partition) ?? []) await join.continueWithFolder(folder)
       joins.push(join)
     }
     if (joins.some(({ holes }) => holes.length > 0))
@@ -118,6 +126,18 @@ export class TopicHistory {
   }
 }
 
+/**
+ * Returns, by partition, the folders that continue a backup, except for the open ones that its view already has. An older folder
+ * is either in that view too, or belongs to a history that a rollback discarded before the backup.
+ */
+function foldersAfter(view: BackupView, { takenAtMs }: BackupManifest, folders: readonly ScannedFolder[]) {
+  const sinceMs = view.partitions.length === 0 ? 0 : Math.floor(takenAtMs)
+  const isInView = ({ partition, path }: ScannedFolder) =>
+    view.partitions[partition]?.archived?.source.index?.openFolder?.path === path
+  const newer = folders.filter((folder) => folder.builtMs >= sinceMs && !isInView(folder))
+  return groupBy(newer, ({ partition }) => partition)
+}
+
 /** Builds the history of one partition from its views, oldest first. It never mixes records from both sides of a rollback. */
 class PartitionJoin {
   /** The offsets for which the backup before the requested time refers to objects that the archive lacks. */
@@ -135,6 +155,8 @@ class PartitionJoin {
   #knownEnd: number | null = null
   readonly #forks: number[] = []
   #conflict: OffsetRange | null = null
+  /** Whether a later backup or folder has a history that was not chosen. Still later folders continue that one. */
+  #isSuperseded = false
 
   constructor(
     options: ReadOptions,
@@ -175,12 +197,21 @@ class PartitionJoin {
     if (entry === null) return
     const local = backupSource(backup, entry)
     const to = entry.isBehind ? Number.POSITIVE_INFINITY : local.to
-    if (!(await this.#join(archived === null ? [local] : [local, ...clip([archived.source], to)]))) return
+    this.#isSuperseded = !(await this.#join(
+      archived === null ? [local] : [local, ...clip([archived.source], to)],
+    ))
+    if (this.#isSuperseded) return
     this.#markDeleted(Math.min(local.from, archived?.state.startOffset ?? local.from))
     // After a rollback, the partition can have been longer at the requested time than in this backup.
     const isRolledBack =
       before !== null && !hasSameMetadataLog(before, backup) && local.to < endOf(this.#sources)
     if (!entry.isBehind && local.to >= this.#copiedEnd && !isRolledBack) this.#knownEnd = local.to
+  }
+
+  /** Adds a folder that is newer than all backups of the topic. */
+  async continueWithFolder(folder: ScannedFolder): Promise<void> {
+    if (this.#knownEnd !== null || this.#isSuperseded) return
+    this.#isSuperseded = !(await this.#join([await openFolder(this.#options, folder)], folder))
   }
 
   /** Adds the records of an older backup that the archive lacks. Resolves to false if the backup has none. */
@@ -221,7 +252,7 @@ class PartitionJoin {
   }
 
   /** Adds newer sources, unless they have other records for the same offsets. Resolves to whether it has added them. */
-  async #join(newer: readonly Source[]): Promise<boolean> {
+  async #join(newer: readonly Source[], folder?: ScannedFolder): Promise<boolean> {
     const fork = await this.#findFork(newer)
     if (fork !== null) {
       const { before, timestampMax } = this.#selected
@@ -229,8 +260,11 @@ class PartitionJoin {
       // Only the timestamps show whether the rollback came before the requested time. In doubt, the older records stay,
       // because a later time selects the newer ones.
       const isInTime = timestamp > (before?.takenAtMs ?? 0) && timestamp <= timestampMax
-      const isTaken =
-        this.#resumedForks?.includes(offset) ?? (isInTime && (fork.isExact || offset <= this.#start))
+      // A leader starts a folder only where the archive has all its earlier records, so no fork precedes that.
+      const isChosen = folder
+        ? isInTime || folder.builtMs <= timestampMax
+        : isInTime && (fork.isExact || offset <= this.#start)
+      const isTaken = this.#resumedForks?.includes(offset) ?? isChosen
       this.#conflict = { from: offset, to: endOf(isTaken ? this.#sources : newer) }
       if (!isTaken) return false
       this.#forks.push(offset)

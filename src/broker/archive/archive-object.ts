@@ -22,7 +22,7 @@ import { isStoreError, type ObjectStore, StoreError } from '../../storage/object
  *
  *     object   header (HEADER_BYTES, padded with zeros), then the blocks
  *     header   crc int32 · version int32 · lastEpoch int32 · blockCount int32 · timestampMs int64 · block entries
- *              · builtMs int64, after the space for BLOCKS_MAX entries; 0 if unknown
+ *              · builtMs int64, after the space for BLOCKS_MAX entries; 0 if unknown · topicLength uint8 · topic
  *     entry    endOffset int64 · maxTimestamp int64 · batchBytes int32 · byteLength int32 · crc int32
  *     block    batches, then the aborted transactions that overlap them, as in a `.txnindex` file
  *
@@ -37,6 +37,8 @@ export const HEADER_BYTES = 512
 export const BLOCK_BYTES = 4 * 1024 * 1024
 export const BLOCKS_MAX = 8
 const BUILT_POSITION = ENTRIES_POSITION + BLOCKS_MAX * ENTRY_BYTES
+/** The longest topic name, of 249 characters, fits into the rest of the header. */
+const TOPIC_POSITION = BUILT_POSITION + 8
 /** Limits what a forged header can make a reader allocate. A block can be as large as the largest batch. */
 const BLOCK_BYTES_MAX = 1024 * 1024 * 1024
 
@@ -61,6 +63,8 @@ export interface BlockEntry {
 
 export interface ObjectHeader {
   readonly key: string
+  /** The topic's name, by which a recovery finds a topic that no backup has. The key has only its ID. */
+  readonly topic: string
   readonly endOffset: number
   /** The leader epoch of the last offset. */
   readonly lastEpoch: number
@@ -124,13 +128,20 @@ export class ObjectEncoder {
   }
 
   /** Returns the parts of the object. */
-  finish(key: string, lastEpoch: number, timestampMs: number, builtMs: number | null = null): Buffer[] {
+  finish(
+    key: string,
+    lastEpoch: number,
+    timestampMs: number,
+    builtMs: number | null = null,
+    topic = '',
+  ): Buffer[] {
     const header = this.#header
     writeInt32(header, 4, VERSION)
     writeInt32(header, 8, lastEpoch)
     writeInt32(header, 12, this.#blockCount)
     writeInt64(header, 16, timestampMs)
     writeInt64(header, BUILT_POSITION, builtMs ?? 0)
+    header[TOPIC_POSITION] = header.write(topic, TOPIC_POSITION + 1, 'latin1')
     writeInt32(header, 0, headerCrc(key, header))
     return this.#parts
   }
@@ -223,6 +234,7 @@ export function decodeHeader(
   if (!isValid) throw corruptError(store, key, 'its header is invalid')
   return {
     key,
+    topic: bytes.toString('latin1', TOPIC_POSITION + 1, TOPIC_POSITION + 1 + bytes[TOPIC_POSITION]!),
     endOffset: offset,
     lastEpoch: readInt32(bytes, 8),
     timestampMs,

@@ -70,15 +70,14 @@ export class ArchiveStore {
   }
 
   /**
-   * Resolves to the archive's ID, and rejects any other than `expectedId`. If that is null, creates an archive if
-   * there is none. An empty bucket or a failed mount thus never looks like an archive without records.
+   * Resolves to the archive's ID, and rejects any other than `expectedId`. If that is null, it accepts any archive, and
+   * by default creates one if there is none. An empty bucket or a failed mount thus never looks like an archive without records.
    */
-  async identify(expectedId: string | null): Promise<string> {
+  async identify(expectedId: string | null, mayCreate = expectedId === null): Promise<string> {
     try {
-      const store = this.#isIdentified ? this.#store : await this.#unlock(expectedId === null)
+      const store = this.#isIdentified ? this.#store : await this.#unlock(mayCreate)
       const newId = () => this.#environment.randomBytes(ID_BYTES).toString('hex')
-      const id =
-        expectedId === null ? await claim(store, IDENTITY_KEY, newId()) : await readText(store, IDENTITY_KEY)
+      const id = mayCreate ? await claim(store, IDENTITY_KEY, newId()) : await readText(store, IDENTITY_KEY)
       if (id === null) throw this.#otherArchiveError(`it has no object ${IDENTITY_KEY}`)
       if (expectedId !== null && id !== expectedId)
         throw this.#otherArchiveError(`its ID is ${id} instead of ${expectedId}`)

@@ -58,7 +58,13 @@ export async function buildObject(
   const lastEpoch = log.marks.termAt(offset - 1)
   const startedMs = await erasures.latestStartOf(key)
   const builtMs = startedMs === null ? null : Math.max(startedMs, Math.floor(environment.wallMs()))
-  return encoder.finish(key, lastEpoch, Math.min(timestampMs, Number.MAX_SAFE_INTEGER), builtMs)
+  return encoder.finish(
+    key,
+    lastEpoch,
+    Math.min(timestampMs, Number.MAX_SAFE_INTEGER),
+    builtMs,
+    partition.topic,
+  )
 }
 
 async function readLocalBlock(

@@ -147,7 +147,7 @@ async function eraseVersion(
   if (!hadErasedRecords || isDryRun) return { endOffset, timestampMs, hadErasedRecords }
   await throttle(encoder.byteLength)
   await store
-    .replace(key, encoder.finish(key, lastEpoch, timestampMs, builtMs), version)
+    .replace(key, encoder.finish(key, lastEpoch, timestampMs, builtMs, header.topic), version)
     .finally(() => cache.forget(key))
   return { endOffset, timestampMs, hadErasedRecords }
 }

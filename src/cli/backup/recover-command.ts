@@ -27,7 +27,7 @@ const GAP_CAUSES = {
 } as const
 
 /** Yields a message for everything that a recovery has not copied from a partition, or may not have. */
-function* describeLosses(topic: string, recovered: RecoveredPartition) {
+function* describeLosses(topic: string, recovered: RecoveredPartition, hasArchive: boolean) {
   const { partition, to: end, missing, ending, conflict, openTransactionCount } = recovered
   const name = `${topic} [${partition}]`
   if (openTransactionCount > 0)
@@ -37,7 +37,9 @@ function* describeLosses(topic: string, recovered: RecoveredPartition) {
   if (conflict !== null)
     yield `a rollback has used offsets ${conflict.from} to ${conflict.to - 1} of ${name} for other records too; to get those, recover with the time of a backup on the other side of the rollback`
   if (ending === 'unknown')
-    yield `${name} ends at offset ${end}, as far as the backups and the archive show: if it had later records, they cannot be recovered`
+    yield hasArchive
+      ? `${name} ends at offset ${end}, as far as the backups and the archive show: if it had later records, they cannot be recovered`
+      : `${name} ends at offset ${end}, as far as the backups show: if it had later records, they cannot be recovered, unless it was tiered and you pass --archive`
 }
 
 /** Implements `backup recover`: copies one topic from the backups and the archive into a new topic. */
@@ -72,7 +74,7 @@ async function backupRecover(session: CliSession, location: string, options: Rec
   const written = `wrote ${formatCount(records, 'record')} to ${to}`
   if (!isComplete) throw new CliError(`interrupted: ${written}; run the command again to resume`)
   const { partitions, configs: overrides } = result
-  const losses = partitions.flatMap((partition) => [...describeLosses(topic, partition)])
+  const losses = partitions.flatMap((partition) => [...describeLosses(topic, partition, archive !== null)])
   for (const { partition, to: end, ending } of partitions)
     if (ending === 'timestamp')
       output.info(`${topic} [${partition}] ends before offset ${end}, whose timestamp is after --until`)

@@ -495,6 +495,138 @@ describe('a recovery from several sources', () => {
   })
 })
 
+describe('a recovery of what was archived after the last backup', () => {
+  const UNTIERED = { 'segment.ms': '1' }
+
+  it.each([
+    ['tiered', { ...TIERED, ...KEEP_LOCAL }],
+    ['not tiered', UNTIERED],
+  ])('finds the first folder of a topic that was %s, also after its deletion', async (_, configs) => {
+    const original = await Original.start(configs)
+    const { fixture } = original
+    await fixture.write('a')
+    await original.backUp()
+    const atBackup = `--until ${new Date((await original.backUp()).takenAtMs).toISOString()}`
+    await fixture.alter(TIERED)
+    await fixture.archive('b')
+    const until = await original.mark()
+    await fixture.archive('c')
+    await fixture.deleteTopic()
+    expect((await original.recoverAll()).values).toEqual(['a', 'b', 'c'])
+    expect((await original.recoverAll(until)).values).toEqual(['a', 'b'])
+    expect((await original.recoverAll(atBackup)).values).toEqual(['a'])
+    expect(await original.recover(`--to hint${targetCount++}`)).toMatch(
+      /unless it was tiered and you pass --archive/,
+    )
+  })
+
+  it('joins the folders from before and after tiering was off', async () => {
+    const original = await Original.start(TIERED, LONG_DELAY)
+    const { fixture } = original
+    await fixture.archive('a')
+    await original.backUp()
+    await fixture.archive('b')
+    await fixture.alter({ 'remote.storage.enable': 'false', 'remote.log.delete.on.disable': 'true' })
+    await fixture.alter(TIERED)
+    await fixture.archive('c')
+    expect(await original.recoverAll()).toMatchObject({
+      values: ['a', 'b', 'c'],
+      partitions: [{ missing: [] }],
+    })
+  })
+
+  it('follows a rollback into its new folder, unless the time precedes it', async () => {
+    const original = await Original.start()
+    const { fixture } = original
+    await fixture.archive('shared')
+    await original.backUp()
+    const snapshot = await takeDiskSnapshot(fixture)
+    await fixture.archive('old')
+    const beforeRollback = await original.mark()
+    await rollBack(fixture, snapshot)
+    await fixture.archive('new 1')
+    await fixture.archive('new 2')
+    expect(await original.recoverAll()).toMatchObject({
+      values: ['shared', 'new 1', 'new 2'],
+      partitions: [{ conflict: { from: 1, to: 2 } }],
+    })
+    expect((await original.recoverAll(beforeRollback)).values).toEqual(['shared', 'old'])
+  })
+
+  it('ignores a folder that a rollback has discarded before the backup', async () => {
+    const original = await Original.start()
+    const { fixture } = original
+    const snapshot = await takeDiskSnapshot(fixture)
+    await fixture.archive('discarded')
+    await rollBack(fixture, snapshot)
+    await original.backUp()
+    expect((await original.recoverAll()).values).toEqual([])
+  })
+
+  it('finds an added partition', async () => {
+    const original = await Original.start()
+    const { fixture } = original
+    const { client } = fixture.running[0]!
+    await original.backUp()
+    const topics = [{ name: 't', count: 3, assignments: null }]
+    await fixture.cluster.done(
+      client.call('CreatePartitions', 3, { topics, timeoutMs: 30_000, validateOnly: false }),
+    )
+    const records = [{ timestamp: fixture.cluster.environment.wallMs(), key: null, value: Buffer.from('a') }]
+    await fixture.eventually(
+      async () => (await produce(client, 't', encodeBatch({ records }), { index: 2 })).errorCode,
+      0,
+    )
+    await fixture.untilObjectCount(1)
+    expect(await original.recover('--to added --archive ARCHIVE')).toMatch(/^0: /)
+    expect((await recordsOf('added', 2)).map(({ value }) => String(value))).toEqual(['a'])
+  })
+
+  it('finds a topic that was created again, and names the earlier one', async () => {
+    const original = await Original.start(TIERED, LONG_DELAY)
+    const { fixture } = original
+    await fixture.archive('first')
+    await original.backUp()
+    await fixture.deleteTopic()
+    await fixture.createTopic()
+    await fixture.archive('second', 'x-erased')
+    await untilErased(fixture, await requestErasure(fixture, ['x']))
+    const { values, other_topics: others } = await original.recoverAll()
+    expect(values).toEqual(['second'])
+    expect((await original.recoverAll(`--topic-id=${others[0]!.topic_id}`)).values).toEqual(['first'])
+  })
+
+  it('leaves out an erased key in an object that is put back', async () => {
+    const original = await Original.start()
+    const { fixture } = original
+    const { store } = fixture
+    await original.backUp()
+    await fixture.archive('a', 'x-erased')
+    const [key] = await store.recordKeys()
+    const previous = await store.direct.get(key!, 0, 10_000)
+    await untilErased(fixture, await requestErasure(fixture, ['x']))
+    await fixture.archive('x-later')
+    await store.take(key!)
+    await store.direct.put(key!, previous)
+    expect((await original.recoverAll()).values).toEqual(['a', 'x-later'])
+  })
+
+  it("applies a successor's erasure to a topic that the successor does not know", async () => {
+    const original = new Original(await ArchiveFixture.start())
+    await original.backUp()
+    await original.fixture.createTopic()
+    await original.fixture.archive('a', 'x-erased')
+    const restored = await ArchiveFixture.start(0, {}, original.fixture.store)
+    restored.cluster.environment.advance(120_000)
+    const { broker } = await restored.join({}, await original.backups.restore())
+    await restored.cluster.done(broker.broker.archive.loaded!.admin.adopt(false))
+    await restored.createTopic()
+    await restored.archive('x-new')
+    await untilErased(restored, await requestErasure(restored, ['x']))
+    expect((await original.recoverAll()).values).toEqual(['a'])
+  })
+})
+
 describe('a recovery after an erasure', () => {
   it('leaves out the key in a partition of a deleted topic that had archived nothing', async () => {
     const original = new Original(

@@ -16,7 +16,6 @@ export async function backUp(site: Site, bytesPerSecond: number | null = null): 
   const { repository, all } = site.backups.at(-1)!
   // The time of a backup identifies it.
   await environment.sleep(2)
-  const folders = new Map(site.folders)
   const call = async <Result>(work: (snapshots: Broker['clusterSnapshots']) => Promise<Result>) => {
     const result = await site.onBroker(
       async ({ clusterSnapshots }) => [await work(clusterSnapshots)] as const,
@@ -55,8 +54,15 @@ export async function backUp(site: Site, bytesPerSecond: number | null = null): 
   await lock.release()
   if (backup === null) return
   applyRetention(site)
-  const { sequence, takenAtMs } = backup
-  all.push({ sequence, takenAtMs, folders, timeline: model.capture(), branch: model.branch, isPruned: false })
+  const { sequence, takenAtMs, clusterId } = backup
+  all.push({
+    sequence,
+    takenAtMs,
+    clusterId,
+    timeline: model.capture(),
+    branch: model.branch,
+    isPruned: false,
+  })
   site.log(`took backup ${sequence} at ${takenAtMs}`)
 }
 
@@ -154,7 +160,7 @@ export async function rollBack(site: Site): Promise<void> {
 export async function resume(site: Site, timeline: Timeline): Promise<void> {
   applyRetention(site)
   site.model.revert(timeline, site.nowMs)
-  site.folders.clear()
+  site.backups.at(-1)!.branch = site.model.branch
   site.writer.expectLostBatches()
   for (const name of timeline.topics.keys()) site.client.invalidateMetadata(name)
   await site.endFaults()

@@ -23,12 +23,11 @@ export class Auditor {
     this.#site = site
     site.bucket.onDelete = (key, bytes) => this.#onDelete(key, bytes)
     site.bucket.onEffect = (_host, operation, key) => {
-      const [, topicId, partition, , name] = key.split('/')
+      const [, topicId, , , name] = key.split('/')
       const bytes = site.bucket.objects.get(key)
       const isUpload = operation === 'put' && name && bytes && !site.bucket.previousVersions.has(bytes)
       // An erasure also marks the folders of a discarded history, which continue no backup.
       if (!isUpload || name.startsWith('discarded-from')) return
-      site.folders.set(`${topicId}/${partition}`, key.slice(0, -name.length))
       for (const topic of site.model.timeline.topics.values())
         if (topic.id === topicId) topic.wasArchived = true
     }

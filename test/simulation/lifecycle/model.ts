@@ -10,6 +10,8 @@ export interface Written {
   readonly value: string
   readonly timestampMs: number
   readonly isTransactional: boolean
+  /** The `Model.branch` in which it was sent. */
+  readonly branch: number
   /** Null if the write was not acknowledged, which happens only in an aborted transaction. */
   offset: number | null
   outcome: Outcome

@@ -159,6 +159,12 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     edit('src/backup/recover/recovery-erasures.js', 'createdMs >= newest.takenAtMs', 'false'),
   ),
   mutant(
+    'a recovery ignores the folders that came after the last backup',
+    'back-up,recover,tiering-on',
+    /the recovery of .* lacks/,
+    edit('src/backup/recover/topic-history.js', 'folder.builtMs >= sinceMs', 'false'),
+  ),
+  mutant(
     'an object has the records of several segments',
     'retention,tiering-on',
     /beyond their retention/,

@@ -179,6 +179,7 @@ function newBatch(site: Site, topic: TopicModel, partition: number, isTransactio
       },
       ...{
         isTransactional,
+        branch: model.branch,
         offset: null,
         outcome: isTransactional ? ('unknown' as const) : ('committed' as const),
       },

@@ -17,6 +17,8 @@ interface Base {
   readonly topic: TopicModel
 }
 
+// The quoted titles in this file are the sections of docs/operations/topic-recovery.md that allow an exception.
+
 /** Recovers a topic from any repository, to its end or to a time, and follows the time that the command suggests. */
 export async function recover(site: Site, name: string): Promise<void> {
   const backups = site.pick(site.backups.filter(({ all }) => all.length > 0))
@@ -26,7 +28,7 @@ export async function recover(site: Site, name: string): Promise<void> {
   })
   if (candidates.length === 0) return
   await site.endFaults()
-  // A deleted tiered topic must be recoverable for the deletion delay, whatever was pruned.
+  // "How long you can recover": a pruned backup promises nothing, except the last one of a deleted tiered topic.
   const isPromised = ({ backup, topic }: Base) =>
     !backup.isPruned ||
     (topic.isTiered &&
@@ -39,7 +41,7 @@ export async function recover(site: Site, name: string): Promise<void> {
     const untilMs = Math.floor(takenAtMs + site.simulation.random() * (site.nowMs - takenAtMs))
     const base = candidates.findLast(({ backup }) => !backup.isPruned && backup.takenAtMs <= untilMs)
     const isLast = base === candidates.findLast(({ backup }) => backup.takenAtMs <= untilMs)
-    // If a rollback has followed the backup, the time selects one of two histories.
+    // "Rollbacks": if one has followed the backup, the time selects one of two histories.
     const isOneHistory = base?.backup.branch === backups.all.at(-1)!.branch
     await recoverAndCheck(site, backups, name, untilMs, isLast && isOneHistory ? base : undefined)
     return
@@ -81,11 +83,17 @@ async function recoverAndCheck(
     .catch(site.nullIfFailed)
   const recovered = await readAndDelete(site, target)
   const lost = valuesIn(site.removed.values())
-  // The command also recovers a tiered topic that was created and deleted between two backups, from the archive alone.
+  // "Recover a tiered topic": the name can select a later topic, which only the archive has.
   const isInNoBackup = (id: string) =>
     backups.all.every(({ timeline }) => timeline.topics.get(name)?.id !== id)
   const base = result !== null && isInNoBackup(result.topicId) ? undefined : expectedBase
-  for (const { value } of base === undefined ? [] : expected)
+  // "Rollbacks": a history that the cluster has archived after its last backup can replace records of that backup.
+  const isReplaced = ({ partition, offset }: Written) =>
+    base!.backup.branch !== backups.branch &&
+    offset! >= (result?.partitions[partition]?.conflict?.from ?? Number.POSITIVE_INFINITY)
+  // "How long you can recover": the cluster has removed the expired objects. "Recover a tiered topic": others are missing.
+  const required = base === undefined ? [] : expected.filter((record) => !isReplaced(record))
+  for (const { value } of required)
     if (!recovered.includes(value) && !site.expired.has(value) && !lost.has(value))
       throw new Violation(
         `the recovery of ${name}${isSuggested ? ' to the suggested time' : ''} ${result === null ? 'fails, and ' : ''}lacks ${value}`,
@@ -136,7 +144,7 @@ function checkReport(
     if (record.topicId !== topicId || offset === null || report === undefined) continue
     const contains = ({ from, to }: { from: number; to: number }) => from <= offset && offset < to
     const isReported = contains(report) && !report.missing.some(contains)
-    // A transaction is left out if its marker is not recovered.
+    // "Choose the time", step 3: a transaction needs its marker. "Check what was recovered": compaction and erasure leave no gaps.
     const mayBeAbsent = isTransactional || wasCompacted || model.erasable.has(value)
     if (recovered.includes(value) ? !isReported : isReported && !mayBeAbsent)
       throw new Violation(
@@ -145,48 +153,53 @@ function checkReport(
   }
 }
 
-/** Returns the records of the base, and those that continue it without a gap in the archive or in the next backup. */
-function expectedRecords(site: Site, { all }: Backups, { backup, topic }: Base, untilMs: number): Written[] {
+/** Returns the records of the base, and those that continue it in the archive or in the next backup. */
+function expectedRecords(site: Site, backups: Backups, { backup, topic }: Base, untilMs: number): Written[] {
   const { model } = site
-  const next = all.find(({ sequence, isPruned }) => sequence > backup.sequence && !isPruned)
+  const next = backups.all.find(({ sequence, isPruned }) => sequence > backup.sequence && !isPruned)
   const later = next?.branch === backup.branch ? next.timeline.topics.get(topic.name) : undefined
   return topic.partitions.flatMap((partition, index) => {
     const records = model.required(topic, partition)
-    // A backup shows exactly which records existed at its time.
+    // "Choose the time": the exact time of a backup gives only its records.
     if (untilMs === backup.takenAtMs) return records
-    // Only the archive of the same history continues a backup.
-    const folder =
-      topic.isTiered && backup.branch === model.branch && backup.folders.get(`${topic.id}/${index}`)
-    const isLastFolder = folder && folder === site.folders.get(`${topic.id}/${index}`)
-    const available =
-      isLastFolder && partition.releasedEnd < endOf(partition)
-        ? valuesArchivedIn(site, folder)
-        : new Set<string>()
+    // "Rollbacks": the archive can have two histories, and a recovery chooses one.
+    const isOneHistory = backup.branch === backups.branch
+    const available = valuesArchivedIn(
+      site,
+      isOneHistory ? `${backup.clusterId}/${topic.id}/${index}/` : null,
+    )
     if (later?.id === topic.id)
       for (const { value } of model.required(later, later.partitions[index]!)) available.add(value)
-    const known = new Set(partition.records.map(({ value }) => value))
-    const continuation = [...available]
-      .map((value) => model.written.get(value)!)
-      .filter(({ value }) => !known.has(value))
-    // The records after the next backup were written after the requested time, whatever their timestamps.
+    // "Choose the time", step 2: a later backup shows where the partition ended at the latest.
     const end = later?.id === topic.id ? endOf(later.partitions[index]!) : Number.POSITIVE_INFINITY
-    for (let offset = endOf(partition); offset < end; offset++) {
-      const record = continuation.find((one) => one.offset === offset)
-      if (!record || record.isTransactional || record.timestampMs > untilMs || site.expired.has(record.value))
-        break
-      if (!model.erasable.has(record.value)) records.push(record)
+    const continuation = [...model.written.values()].filter(
+      ({ topicId, partition: written, branch, offset }) =>
+        topicId === topic.id &&
+        written === index &&
+        branch === backup.branch &&
+        offset! >= endOf(partition) &&
+        offset! < end,
+    )
+    for (const record of continuation.sort((a, b) => a.offset! - b.offset!)) {
+      // "Choose the time", step 2: the first later timestamp ends the partition. That can be a transaction's marker.
+      if (record.timestampMs > untilMs || (record.isTransactional && Number.isFinite(untilMs))) break
+      // "Choose the time", step 3: a transaction needs its marker, which the sources can lack.
+      if (available.has(record.value) && !record.isTransactional && !model.erasable.has(record.value))
+        records.push(record)
     }
     return records
   })
 }
 
 /** An object that starts inside a batch has the bytes of its earlier records too, which were deleted before their upload. */
-function valuesArchivedIn(site: Site, folder: string): Set<string> {
+function valuesArchivedIn(site: Site, prefix: string | null): Set<string> {
   const values = new Set<string>()
-  for (const [key, bytes] of site.objectsOf())
-    for (const value of key.startsWith(folder) ? valuesIn([bytes]) : [])
-      if (site.model.written.get(value)!.offset! >= parseObjectKey(folder, key)!.firstOffset)
-        values.add(value)
+  for (const [key, bytes] of site.objectsOf()) {
+    if (prefix === null || !key.startsWith(prefix)) continue
+    const { firstOffset } = parseObjectKey(key.slice(0, key.lastIndexOf('/') + 1), key)!
+    for (const value of valuesIn([bytes]))
+      if (site.model.written.get(value)!.offset! >= firstOffset) values.add(value)
+  }
   return values
 }
 

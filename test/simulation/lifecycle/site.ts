@@ -31,8 +31,7 @@ export interface BackupModel {
   readonly takenAtMs: number
   readonly timeline: Timeline
   readonly branch: number
-  /** By `TOPIC_ID/PARTITION`, the folder of the cluster's last upload before the backup. */
-  readonly folders: ReadonlyMap<string, string>
+  readonly clusterId: string
   isPruned: boolean
 }
 
@@ -40,6 +39,8 @@ export interface BackupModel {
 export interface Backups {
   readonly repository: Repository
   readonly all: BackupModel[]
+  /** The last `Model.branch` in which the cluster has run. */
+  branch: number
 }
 
 /** The files of a disk by path. A directory has no content. */
@@ -62,8 +63,6 @@ export class Site {
   readonly putBack = new WeakSet<Buffer>()
   /** The values in the objects that brokers have deleted. */
   readonly expired = new Set<string>()
-  /** By `TOPIC_ID/PARTITION`, the folder of the last upload since the last restore or rollback. */
-  readonly folders = new Map<string, string>()
   /** By deleted topic's ID, when the deletion was requested. */
   readonly deletedMs = new Map<string, number>()
   /** Whether the cluster was restored, and has not adopted the archive. */
@@ -106,7 +105,7 @@ export class Site {
 
   addRepository(): void {
     const store = new DirectoryStore('/backups', new MemoryFileSystem(), this.process)
-    this.backups.push({ repository: new Repository(store), all: [] })
+    this.backups.push({ repository: new Repository(store), all: [], branch: this.model.branch })
   }
 
   /** Polls until `pendingReason` resolves to null. @throws Violation with its last result if that takes too long */
