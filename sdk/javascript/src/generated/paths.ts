@@ -392,8 +392,6 @@ export type SnapshotPartition = {
   "compacted": boolean
   /** The offset below which records come from another cluster: 2^53 - 1 for a mirror, and null if the partition was never one. */
   "mirrored_end_offset": number | null
-  /** The largest timestamp in the archived object that precedes `start_offset`, or null if there is none or the leader does not know it. */
-  "archived_timestamp_ms": number | null
 }
 
 export type SkippedPartition = {
