@@ -1,10 +1,11 @@
 import { uuidToString } from '../base/uuid.ts'
+import { nullIfDamaged, readHeader } from '../broker/archive/archive-object.ts'
 import { type ArchiveState, archiveStateOf, tieredPartitionsOf } from '../broker/archive/archive-state.ts'
 import type { ArchiveStore } from '../broker/archive/archive-store.ts'
 import { type ArchiveDamage, checkArchive } from '../broker/archive/check-archive.ts'
 import { PartitionIndex } from '../broker/archive/partition-index.ts'
 import type { TopicImage } from '../broker/metadata/metadata-image.ts'
-import { isStoreError, nullIfObjectMissing } from '../storage/objects/object-store.ts'
+import { nullIfObjectMissing } from '../storage/objects/object-store.ts'
 import type { ManifestHeader } from './repository/manifest.ts'
 import { partitionRefKey } from './repository/pack-file-compaction.ts'
 import type { Repository } from './repository/repository.ts'
@@ -84,14 +85,14 @@ export async function isArchiveRewritten(
   index: PartitionIndex,
   { lastVerified }: ArchiveState,
 ): Promise<boolean> {
-  try {
-    if (lastVerified !== undefined)
-      for await (const [header] of index.headers(lastVerified.endOffset - 1, lastVerified.endOffset))
-        return header.timestampMs !== lastVerified.timestampMs
-  } catch (error) {
-    if (!isStoreError(error, 'missing', 'corrupt')) throw error
-  }
-  return false
+  if (lastVerified === undefined) return false
+  const object = index.findObject(lastVerified.endOffset - 1)
+  const header = object && (await readHeader(index.store, object).catch(nullIfDamaged))
+  return (
+    header !== null &&
+    header.endOffset >= lastVerified.endOffset &&
+    header.timestampMs !== lastVerified.timestampMs
+  )
 }
 
 function includes(outer: ArchiveDamage, inner: ArchiveDamage): boolean {

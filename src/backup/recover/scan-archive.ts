@@ -1,10 +1,9 @@
 import { getOrCreate } from '../../base/collections.ts'
 import { uuidFromString } from '../../base/uuid.ts'
-import { type ObjectLocation, readHeader } from '../../broker/archive/archive-object.ts'
+import { nullIfDamaged, type ObjectLocation, readHeader } from '../../broker/archive/archive-object.ts'
 import type { ArchiveStore } from '../../broker/archive/archive-store.ts'
 import { parseObjectKey, partitionOfKey, SEAL } from '../../broker/archive/folder-index.ts'
 import { PartitionIndex } from '../../broker/archive/partition-index.ts'
-import { isStoreError } from '../../storage/objects/object-store.ts'
 import type { BackupManifest } from '../repository/manifest.ts'
 import { listedEndOf, PARTITIONS_MAX } from './backup-view.ts'
 import type { ReadOptions, Source } from './source-reader.ts'
@@ -37,13 +36,14 @@ export async function scanArchive(
   const bounds = await listFolders(archive, clusterId)
   if (bounds.size === 0) log(`the archive ${archive.url} has no records of the cluster ${clusterId}`)
   const otherIds = new Set(partitions.filter((entry) => entry.topic !== topic).map(({ topicId }) => topicId))
+  const read = (object: ObjectLocation) => readHeader(archive, object).catch(nullIfDamaged)
   const folders: ScannedFolder[] = []
   for (const [path, { first, last }] of bounds) {
     const { topicId, partition } = partitionOfKey(path)
     const isValid =
       uuidFromString(topicId) !== null && /\/\d+\/\w+\/$/.test(path) && partition < PARTITIONS_MAX
     if (!isValid || otherIds.has(topicId)) continue
-    const header = (await headerOrNull(archive, last)) ?? (await headerOrNull(archive, first))
+    const header = (await read(last)) ?? (await read(first))
     if (header === null) log(`cannot read ${archive.url}/${path}, which can have later records of ${topic}`)
     if (header?.topic !== topic) continue
     const builtMs = header.builtMs ?? header.timestampMs
@@ -76,11 +76,4 @@ async function listFolders(archive: ArchiveStore, clusterId: string) {
       getOrCreate(bounds, path, () => ({ first: object, last: object })).last = object
     }
   return bounds
-}
-
-function headerOrNull(archive: ArchiveStore, location: ObjectLocation) {
-  return readHeader(archive, location).catch((error: unknown) => {
-    if (isStoreError(error, 'missing', 'corrupt')) return null
-    throw error
-  })
 }

@@ -149,7 +149,7 @@ async function* readArchive(options: ReadOptions, read: PartitionRead): AsyncGen
     if (source.kind !== 'archive') continue
     try {
       if (source.index === null) throw new StoreError('rejected', 'no archive was given')
-      return yield* readObjects(options.archive!, source.index, read, end)
+      return yield* readObjects(source.index, read, end)
     } catch (error) {
       if (
         !(error instanceof StoreError) ||
@@ -162,7 +162,7 @@ async function* readArchive(options: ReadOptions, read: PartitionRead): AsyncGen
     }
   }
   for (const source of sourcesAt(read))
-    if (source.kind === 'archive') end = Math.min(end, nextObjectOffset(source.index, offset))
+    if (source.kind === 'archive') end = Math.min(end, source.index?.nextObjectOffset(offset) ?? end)
   if (damage !== null && !options.skipsMissing)
     throw new StoreError(
       damage.kind,
@@ -172,7 +172,6 @@ async function* readArchive(options: ReadOptions, read: PartitionRead): AsyncGen
 }
 
 async function* readObjects(
-  archive: ArchiveStore,
   index: PartitionIndex,
   { partition, cursor }: PartitionRead,
   end: number,
@@ -181,7 +180,7 @@ async function* readObjects(
     for (const [blockIndex, blockEntry] of header.blocks.entries()) {
       const blockEnd = Math.min(blockEntry.endOffset, objectEnd)
       if (blockEnd <= cursor.offset) continue
-      const block = await readLatestBlock(archive, header, blockIndex)
+      const block = await readLatestBlock(index.store, header, blockIndex)
       const filter = new AbortedTransactionFilter(block.abortedBetween(blockEntry.firstOffset, blockEnd))
       const discarded = index.discardedMarkOf(header.key)
       for (const position of block.positions.keys()) {
@@ -194,34 +193,6 @@ async function* readObjects(
       advance(cursor, blockEnd)
       if (cursor.offset >= cursor.end) return
     }
-}
-
-/** Returns the parts of a range for which the archive has no object with a valid header. @throws StoreError */
-export async function findHoles(
-  index: PartitionIndex | null,
-  { from, to }: OffsetRange,
-): Promise<OffsetRange[]> {
-  if (index === null) return from < to ? [{ from, to }] : []
-  const holes: OffsetRange[] = []
-  for (let offset = from; offset < to; )
-    try {
-      for await (const [, , end] of index.headers(offset, to)) offset = end
-    } catch (error) {
-      if (!isStoreError(error, 'missing', 'corrupt')) throw error
-      holes.push({ from: offset, to: Math.min(to, nextObjectOffset(index, offset)) })
-      offset = holes.at(-1)!.to
-    }
-  return holes
-}
-
-/** Returns the first offset of the first listed object that starts after `offset`, or infinity. */
-function nextObjectOffset(index: PartitionIndex | null, offset: number): number {
-  let next = Number.POSITIVE_INFINITY
-  index?.every(offset, (_, firstOffset) => {
-    if (firstOffset > offset) next = firstOffset
-    return firstOffset <= offset
-  })
-  return next
 }
 
 /** Moves a cursor towards `offset`. Returns the range that it has passed, or null if it has not moved. */

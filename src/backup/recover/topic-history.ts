@@ -1,5 +1,7 @@
 import { groupBy } from '../../base/collections.ts'
 import type { ArchiveState } from '../../broker/archive/archive-state.ts'
+import { findDamage } from '../../broker/archive/check-archive.ts'
+import type { PartitionIndex } from '../../broker/archive/partition-index.ts'
 import type { ArchiveDeletion } from '../../broker/metadata/archive-entry.ts'
 import { StoreError } from '../../storage/objects/object-store.ts'
 import type { BackupManifest, ManifestPartition } from '../repository/manifest.ts'
@@ -10,7 +12,6 @@ import { openFolder, type ScannedFolder } from './scan-archive.ts'
 import type { SelectedBackups } from './select-backups.ts'
 import {
   type Cursor,
-  findHoles,
   type HistoryItem,
   type OffsetRange,
   type PartitionSources,
@@ -287,6 +288,15 @@ class PartitionJoin {
     }
     return findFork(this.#options, this.#partition, [sources, other], range)
   }
+}
+
+/** Returns the parts of a range for which the archive has no object with a valid header. @throws StoreError */
+async function findHoles(index: PartitionIndex | null, { from, to }: OffsetRange): Promise<OffsetRange[]> {
+  if (index === null) return [{ from, to }].filter(isNotEmpty)
+  const holes: OffsetRange[] = []
+  for await (const damage of findDamage(index, from, to))
+    holes.push({ from: damage.startOffset, to: damage.endOffset })
+  return holes
 }
 
 function backupSource(backup: BackupManifest, entry: ManifestPartition): Source {

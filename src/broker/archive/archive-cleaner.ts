@@ -3,7 +3,6 @@ import { chunksOf } from '../../base/collections.ts'
 import { expiryMs } from '../../base/environment.ts'
 import { messageOf } from '../../base/errors.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
-import { ARCHIVE_STATES } from '../metadata/archive-entry.ts'
 import { isWriteFenced } from '../metadata/write-fence.ts'
 import type { ArchiveContext } from './archive-context.ts'
 import { EVERYTHING, planRemoval, type Removal, recordDeletion, recordRemoval } from './archive-deletions.ts'
@@ -16,6 +15,7 @@ import {
   archiveStateOf,
   tieredPartitionsOf,
   updateArchiveState,
+  validStateOf,
   writerOf,
 } from './archive-state.ts'
 import type { ArchiveStore } from './archive-store.ts'
@@ -48,10 +48,7 @@ export async function cleanArchive(context: ArchiveContext, delayMs: number): Pr
     } catch (error) {
       rethrowAssertion(error)
       failures.delete++
-      const topic = ARCHIVE_STATES.isInvalid(metadata.image, name)
-        ? ''
-        : (archiveStateOf(metadata.image, name)?.topic ?? '')
-      const fields = { topic, reason: messageOf(error) }
+      const fields = { topic: validStateOf(metadata.image, name)?.topic ?? '', reason: messageOf(error) }
       log.log('error', 'failed to remove expired objects from the archive', fields)
     }
     if (timeSlice.isExpired) await timeSlice.next()

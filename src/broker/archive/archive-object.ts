@@ -156,6 +156,12 @@ function corruptError({ url }: Source, key: string, reason: string): StoreError 
   return new StoreError('corrupt', `${url}/${key} is corrupt: ${reason}`)
 }
 
+/** A `catch` handler that returns null if an object is missing or corrupt, and rethrows any other error. */
+export function nullIfDamaged(error: unknown): null {
+  if (isStoreError(error, 'missing', 'corrupt')) return null
+  throw error
+}
+
 /** Downloads and validates an object's header. @throws StoreError */
 export async function readHeader(store: Source, location: ObjectLocation): Promise<ObjectHeader> {
   return decodeHeader(store, location, await store.get(location.key, 0, HEADER_BYTES))

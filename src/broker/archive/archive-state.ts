@@ -29,6 +29,11 @@ export function archiveStateOf(metadata: ArchiveMetadata, name: string): Archive
   return ARCHIVE_STATES.read(metadata, name)
 }
 
+/** Like `archiveStateOf`, but also returns null for an invalid state. That proves nothing about its partition. */
+export function validStateOf(metadata: ArchiveMetadata, name: string): ArchiveState | null {
+  return ARCHIVE_STATES.isInvalid(metadata, name) ? null : archiveStateOf(metadata, name)
+}
+
 /** Lists the names of all states, including invalid ones and those of deleted topics whose objects still exist. */
 export function archiveStateNames(metadata: ArchiveMetadata): string[] {
   return ARCHIVE_STATES.names(metadata)
@@ -37,7 +42,7 @@ export function archiveStateNames(metadata: ArchiveMetadata): string[] {
 /** Yields the valid states with their partitions. To prove coverage, also check `ARCHIVE_STATES.invalidNames`. */
 export function* archiveStatesOf(metadata: ArchiveMetadata) {
   for (const name of archiveStateNames(metadata)) {
-    const state = ARCHIVE_STATES.isInvalid(metadata, name) ? null : archiveStateOf(metadata, name)
+    const state = validStateOf(metadata, name)
     if (state !== null) yield { name, state, ...partitionOfState(name)! }
   }
 }
@@ -59,11 +64,8 @@ export function* tieredPartitionsOf({ topicsById }: ArchiveMetadata) {
 export function archiveIdOf(metadata: ArchiveMetadata): string | null {
   let invalidName: string | null = null
   for (const { name } of tieredPartitionsOf(metadata)) {
-    if (ARCHIVE_STATES.isInvalid(metadata, name)) {
-      invalidName = name
-      continue
-    }
-    const archiveId = archiveStateOf(metadata, name)?.archiveId
+    if (ARCHIVE_STATES.isInvalid(metadata, name)) invalidName = name
+    const archiveId = validStateOf(metadata, name)?.archiveId
     if (archiveId) return archiveId
   }
   if (invalidName !== null) throw ARCHIVE_STATES.invalidError(invalidName)

@@ -5,26 +5,20 @@ import { erasuresOf, type StoredErasure } from '../erasure/stored-erasure.ts'
 import type { MetadataImage, TopicImage } from '../metadata/metadata-image.ts'
 import type { ArchiveContext } from './archive-context.ts'
 import { identifyArchive } from './archive-identity.ts'
-import { type ObjectAge, precedes, readCheckedHeader, readLatestBlock } from './archive-object.ts'
+import { type ObjectAge, precedes, readLatestBlock } from './archive-object.ts'
 import {
   type ArchiveFolder,
   type ArchiveMetadata,
   archiveStateNames,
   archiveStateOf,
   archiveStatesOf,
-  readableFolders,
   tieredPartitionsOf,
   writerOf,
 } from './archive-state.ts'
 import { ADOPTER_NAME, type ArchiveStore, IDENTITY_KEY } from './archive-store.ts'
 import { eraseObject, lineageObjects } from './erase-object.ts'
-import {
-  type ArchivedObject,
-  type DiscardedMark,
-  FolderIndex,
-  parseDiscardedKey,
-  parseObjectKey,
-} from './folder-index.ts'
+import { type DiscardedMark, FolderIndex, parseDiscardedKey, parseObjectKey } from './folder-index.ts'
+import { PartitionIndex } from './partition-index.ts'
 
 /** Blocks are downloaded one at a time, so that a check holds one in memory. */
 const CONCURRENT_HEADERS = 8
@@ -63,6 +57,7 @@ interface CheckOptions {
   readonly onObject?: (byteLength: number) => void
 }
 
+type ObjectCheckOptions = Omit<CheckOptions, 'endOffsetOf'>
 type Range = Omit<ArchiveDamage, 'topic' | 'partition'>
 
 /**
@@ -80,88 +75,58 @@ export async function* checkArchive(
     const end = await options.endOffsetOf(topic, partition)
     const state = archiveStateOf(metadata, name)
     if (state === null || end === null || state.startOffset >= end) continue
-    const identify = () => (state.archiveId === null ? null : store.identify(state.archiveId))
-    await identify()
-    for await (const range of checkFolders(store, readableFolders(state), state.startOffset, end, options)) {
+    const index = await PartitionIndex.load(store, state, partition)
+    for await (const range of findDamage(index, state.startOffset, end, options)) {
       // A directory may have been unmounted, or the records deleted, since the check started.
-      await identify()
+      if (state.archiveId !== null) await store.identify(state.archiveId)
       const startOffset = Math.max(range.startOffset, archiveStateOf(metadata, name)?.startOffset ?? end)
       if (startOffset < range.endOffset) yield { ...range, topic: topic.name, partition, startOffset }
     }
   }
 }
 
-async function* checkFolders(
-  store: ArchiveStore,
-  folders: readonly ArchiveFolder[],
+/** Yields the parts of the offsets `[from, end)` that a reader cannot get from the archive. @throws StoreError */
+export async function* findDamage(
+  index: PartitionIndex,
   from: number,
   end: number,
-  options: CheckOptions,
+  options: ObjectCheckOptions = {},
 ): AsyncGenerator<Range> {
-  let offset = from
-  for (const folder of folders) {
-    const [start, limit] = [Math.max(offset, folder.startOffset), Math.min(end, folder.endOffset ?? end)]
-    if (start >= limit) continue
-    if (offset < start) yield missing(offset, start, store.url)
-    yield* checkFolder(store, await FolderIndex.load(store, folder), start, limit, options)
-    offset = limit
-  }
-  if (offset < end) yield missing(offset, end, store.url)
-}
-
-async function* checkFolder(
-  store: ArchiveStore,
-  index: FolderIndex,
-  from: number,
-  end: number,
-  options: CheckOptions,
-): AsyncGenerator<Range> {
-  const url = `${store.url}/${index.path}`
-  let offset = Math.min(end, Math.max(from, index.startOffset))
-  if (from < offset) yield missing(from, offset, url)
-  const listedEnd = Math.min(end, index.endOffset)
-  while (offset < listedEnd) {
+  for (let offset = from; offset < end; ) {
     const checks: Promise<Range | null>[] = []
-    while (offset < listedEnd && checks.length < (options.readsBlocks ? 1 : CONCURRENT_HEADERS)) {
-      const object = index.objectAt(offset)!
-      const endOffset = Math.min(end, object.endOffset)
-      checks.push(checkObject(store, { ...object, endOffset }, offset, url, options))
+    while (offset < end && checks.length < (options.readsBlocks ? 1 : CONCURRENT_HEADERS)) {
+      const object = index.findObject(offset)
+      const endOffset = Math.min(end, object?.endOffset ?? index.nextObjectOffset(offset))
+      checks.push(checkRange(index, offset, endOffset, options))
       offset = endOffset
     }
     for (const range of await Promise.all(checks)) if (range !== null) yield range
   }
-  if (offset >= end) return
-  const message = `${store.url}/${index.next.key} is corrupt: its header is invalid`
-  yield index.isBroken
-    ? { kind: 'corrupt', startOffset: offset, endOffset: end, message }
-    : missing(offset, end, url)
 }
 
-async function checkObject(
-  store: ArchiveStore,
-  object: ArchivedObject,
-  startOffset: number,
-  folderUrl: string,
-  { readsBlocks, onObject }: CheckOptions,
+/** Checks the offsets of one listed object, or those between two objects. */
+async function checkRange(
+  index: PartitionIndex,
+  from: number,
+  endOffset: number,
+  { readsBlocks, onObject }: ObjectCheckOptions,
 ): Promise<Range | null> {
-  const { endOffset, byteLength } = object
-  onObject?.(byteLength)
+  let startOffset = from
   try {
-    const header = await readCheckedHeader(store, object)
-    for (const [index, entry] of readsBlocks ? header.blocks.entries() : [])
-      if (entry.endOffset > startOffset && entry.firstOffset < endOffset)
-        await readLatestBlock(store, header, index)
-    if (header.endOffset >= endOffset) return null
-    return missing(Math.max(startOffset, header.endOffset), endOffset, folderUrl)
+    onObject?.(index.objectAt(from).byteLength)
+    for await (const [header, , end] of index.headers(from, endOffset)) {
+      for (const [position, entry] of readsBlocks ? header.blocks.entries() : [])
+        if (entry.endOffset > from && entry.firstOffset < end)
+          await readLatestBlock(index.store, header, position)
+      startOffset = end
+    }
+    return null
   } catch (error) {
-    if (isStoreError(error, 'missing')) return missing(startOffset, endOffset, folderUrl)
-    if (!isStoreError(error, 'corrupt')) throw error
-    return { kind: 'corrupt', startOffset, endOffset, message: error.message }
+    if (!isStoreError(error, 'missing', 'corrupt')) throw error
+    if (error.kind === 'corrupt') return { kind: 'corrupt', startOffset, endOffset, message: error.message }
+    const message = `${index.folderUrlAt(from)} has no object with these offsets`
+    return { kind: 'missing', startOffset, endOffset, message }
   }
-}
-
-function missing(startOffset: number, endOffset: number, url: string): Range {
-  return { kind: 'missing', startOffset, endOffset, message: `${url} has no object with these offsets` }
 }
 
 /** Returns the requests whose records must be in no object. @throws InvalidEntryError */

@@ -1,7 +1,7 @@
 import { partitionPoint } from '../../base/collections.ts'
 import { formatFileOffset } from '../../storage/files/file-names.ts'
 import { isStoreError, type ObjectStore, StoreError } from '../../storage/objects/object-store.ts'
-import { type ObjectHeader, type ObjectLocation, readHeader } from './archive-object.ts'
+import { nullIfDamaged, type ObjectHeader, type ObjectLocation, readHeader } from './archive-object.ts'
 import type { ArchiveFolder } from './archive-state.ts'
 
 /**
@@ -64,12 +64,7 @@ export function partitionOfKey(key: string): { writer: string; topicId: string; 
 
 /** Resolves to the end of an object, or to -1 if it is corrupt or gone. After erasure, its size does not show that. */
 export async function endOffsetOf(store: Source, location: ObjectLocation): Promise<number> {
-  try {
-    return (await readHeader(store, location)).endOffset
-  } catch (error) {
-    if (isStoreError(error, 'missing', 'corrupt')) return -1
-    throw error
-  }
+  return (await readHeader(store, location).catch(nullIfDamaged))?.endOffset ?? -1
 }
 
 /** The objects of one folder, in offset order. It needs 24 bytes of memory per object. */

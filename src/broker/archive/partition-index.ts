@@ -1,6 +1,12 @@
 import type { SegmentRetentionInfo } from '../../storage/log/retention.ts'
-import { isStoreError, StoreError } from '../../storage/objects/object-store.ts'
-import { HEADER_BYTES, type ObjectHeader, readCheckedHeader, readHeader } from './archive-object.ts'
+import { StoreError } from '../../storage/objects/object-store.ts'
+import {
+  HEADER_BYTES,
+  nullIfDamaged,
+  type ObjectHeader,
+  readCheckedHeader,
+  readHeader,
+} from './archive-object.ts'
 import { type ArchiveState, readableFolders } from './archive-state.ts'
 import type { ArchiveStore } from './archive-store.ts'
 import { type ArchivedObject, type DiscardedMark, FolderIndex } from './folder-index.ts'
@@ -17,7 +23,7 @@ interface Part {
 
 /** The archived objects of one partition, from all its folders. */
 export class PartitionIndex {
-  readonly #store: ArchiveStore
+  readonly store: ArchiveStore
   readonly #parts: readonly Part[]
   /** Names the partition in errors. */
   readonly #label: string
@@ -25,7 +31,7 @@ export class PartitionIndex {
   #size = { range: '', bytes: 0 }
 
   private constructor(store: ArchiveStore, parts: readonly Part[], label: string) {
-    this.#store = store
+    this.store = store
     this.#parts = parts
     this.#label = label
   }
@@ -79,7 +85,7 @@ export class PartitionIndex {
 
   /**
    * Returns the object that should hold `offset`. Its `endOffset` is the end of its valid records.
-   * @throws StoreError `missing`
+   * @throws StoreError `missing` or `corrupt`
    */
   objectAt(offset: number): ArchivedObject {
     const object = this.findObject(offset)
@@ -89,7 +95,7 @@ export class PartitionIndex {
 
   /** Like `objectAt`, but returns null if the listing has no such object. */
   findObject(offset: number): ArchivedObject | null {
-    const part = this.#parts.find(({ startOffset, endOffset }) => startOffset <= offset && offset < endOffset)
+    const part = this.#partAt(offset)
     const object = part?.objects.objectAt(offset)
     return object ? { ...object, endOffset: Math.min(object.endOffset, part!.endOffset) } : null
   }
@@ -99,10 +105,36 @@ export class PartitionIndex {
     return this.#parts.find(({ objects }) => key.startsWith(objects.path))?.objects.discarded ?? null
   }
 
+  #partAt(offset: number): Part | undefined {
+    return this.#parts.find(({ startOffset, endOffset }) => startOffset <= offset && offset < endOffset)
+  }
+
+  /** Returns the URL of the folder that should hold `offset`, or that of the archive if no folder does. */
+  folderUrlAt(offset: number): string {
+    const part = this.#partAt(offset)
+    return part ? `${this.store.url}/${part.objects.path}` : this.store.url
+  }
+
+  /** Returns the lowest offset after `offset` at which a folder or a listed object starts, or infinity. */
+  nextObjectOffset(offset: number): number {
+    const starts = this.#parts.flatMap(({ objects, startOffset }) => [
+      startOffset,
+      objects.objectAt(offset)?.endOffset ?? objects.startOffset,
+    ])
+    return Math.min(...starts.filter((start) => start > offset))
+  }
+
+  /** Returns the error for an offset that no object holds. It is `corrupt` if a folder's unreadable last object can hold it. */
   missingError(offset: number): StoreError {
+    const folder = this.#partAt(offset)?.objects
+    if (folder?.isBroken && offset >= folder.endOffset)
+      return new StoreError(
+        'corrupt',
+        `${this.store.url}/${folder.next.key} is corrupt: its header is invalid`,
+      )
     return new StoreError(
       'missing',
-      `${this.#store.url} has no object with offset ${offset} of ${this.#label}`,
+      `${this.store.url} has no object with offset ${offset} of ${this.#label}`,
     )
   }
 
@@ -114,7 +146,7 @@ export class PartitionIndex {
   async *headers(from: number, end: number): AsyncGenerator<[ObjectHeader, from: number, end: number]> {
     for (let offset = from; offset < end; ) {
       const object = this.objectAt(offset)
-      const header = await readCheckedHeader(this.#store, object)
+      const header = await readCheckedHeader(this.store, object)
       if (header.endOffset <= offset) throw this.missingError(offset)
       const nextOffset = Math.min(end, header.endOffset, object.endOffset)
       yield [header, offset, nextOffset]
@@ -137,15 +169,11 @@ export class PartitionIndex {
         const object = objects.objectAt(offset)
         if (object === null) break
         if (count++ === CONFIRMED_AGES_MAX) return offset
-        try {
-          const { timestampMs } = await readHeader(this.#store, object)
-          if (timestampMs > object.timestampMs)
-            objects.correctedTimestamps.set(object.firstOffset, timestampMs)
-        } catch (error) {
-          // Damage must not stop retention, but an unmounted directory must.
-          if (!isStoreError(error, 'missing', 'corrupt')) throw error
-          await this.#store.identify(archiveId)
-        }
+        const header = await readHeader(this.store, object).catch(nullIfDamaged)
+        // Damage must not stop retention, but an unmounted directory must.
+        if (header === null) await this.store.identify(archiveId)
+        else if (header.timestampMs > object.timestampMs)
+          objects.correctedTimestamps.set(object.firstOffset, header.timestampMs)
         offset = object.endOffset
       }
     return end

@@ -16,7 +16,7 @@ import type { PartitionRead } from '../partition/partition-read.ts'
 import type { ArchiveContext } from './archive-context.ts'
 import { ArchiveLeader } from './archive-leader.ts'
 import { ArchiveReader } from './archive-reader.ts'
-import { archiveStateName, archiveStateOf, updateArchiveState } from './archive-state.ts'
+import { archiveStateName, archiveStateOf, updateArchiveState, validStateOf } from './archive-state.ts'
 import { untilLoaded } from './block-cache.ts'
 import { LocalStartGuard } from './local-start-guard.ts'
 import { pooledRegion } from './pooled-region.ts'
@@ -123,10 +123,8 @@ export class TieredLog implements ArchiveTier {
 
   get epochs(): readonly EpochStart[] {
     const name = this.#name
-    const { image } = this.#context.metadata
-    if (name === null || ARCHIVE_STATES.isInvalid(image, name)) return []
-    const localStart = this.#partition.log.startOffset
-    return archiveStateOf(image, name)?.epochs?.filter(({ startOffset }) => startOffset < localStart) ?? []
+    const state = name === null ? null : validStateOf(this.#context.metadata.image, name)
+    return state?.epochs?.filter(({ startOffset }) => !this.#partition.isLocal(startOffset)) ?? []
   }
 
   get error(): string | null {
