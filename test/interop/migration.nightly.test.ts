@@ -3,6 +3,7 @@ import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished, type TestContext, vi } from 'vitest'
 import { kafka as apacheKafka, prepareKafka, startKafka } from '../../bench/systems/kafka.ts'
+import { systemEnvironment } from '../../src/base/environment.ts'
 import { createTopic } from '../../src/kafka-client/admin/topic-admin.ts'
 import { Cluster } from '../../src/kafka-client/cluster.ts'
 import { offsetsAt, READ_UNREPLICATED } from '../../src/kafka-client/consume/offset-lookup.ts'
@@ -218,7 +219,10 @@ describe.skipIf(java.missing)('a Kafka partition below min.insync.replicas', () 
     const broker = await startBroker({ settings: { 'http.listener': http } })
     onTestFinished(async () => void (await broker.stop()))
     const link = (line: string) => millrace(`link ${line} --http ${http}`)
-    const source = await Cluster.open({ bootstrap: nodes.map(({ port }) => ({ host: '127.0.0.1', port })) })
+    const source = await Cluster.open({
+      environment: systemEnvironment,
+      bootstrap: nodes.map(({ port }) => ({ host: '127.0.0.1', port })),
+    })
     onTestFinished(() => source.close())
     const configs = { 'min.insync.replicas': '3' }
     await createTopic(source, { name: 'clicks', partitions: 1, replicationFactor: 3, configs })

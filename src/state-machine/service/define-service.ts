@@ -549,7 +549,8 @@ function createService<Command, Event, Reply, Query>(
         },
         createMachine: (...args) => code().createMachine(...args),
         cancellationOf: (command) => code().cancellationOf?.(command) ?? null,
-        isBackground: (command) => code().isBackground?.(command) ?? false,
+        // A broker can send a command while the code is loading. The other callbacks need a led partition.
+        isBackground: (command) => loaded?.isBackground?.(command) ?? false,
         startWorker: (machine, context) => code().startWorker?.(machine, context, port),
       })
       port.attach(router, dependencies)

@@ -12,7 +12,11 @@ import { delayedService } from '../../../src/extensions/delayed/service.ts'
 import { lockManifest } from '../../../src/extensions/locks/manifest.ts'
 import { lockService } from '../../../src/extensions/locks/service.ts'
 import { HEALTH_CONFIG } from '../../../src/model/broker/health-report.ts'
-import type { BuiltInService, HostingManifest } from '../../../src/state-machine/service/define-service.ts'
+import type {
+  BuiltInService,
+  HostingManifest,
+  TypedService,
+} from '../../../src/state-machine/service/define-service.ts'
 import { lazyService } from '../../../src/state-machine/service/define-service.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { startBroker } from '../../support/brokers/broker-process.ts'
@@ -118,6 +122,23 @@ it('the default HTTP listener serves metrics without loading a service, and load
   finishLoad()
   expect(await (await get('/openapi.json')).text()).toContain('/v1/locks')
   expect((await get('/v1/locks/job')).status).toBe(200)
+})
+
+it('a command that the broker sends to a service before its code has loaded does not stop the broker', async () => {
+  const { service, finishLoad } = slowService(lockManifest, lockService)
+  const broker = await Broker.start({
+    options: BrokerOptions.from({ 'log.dirs': '/data', listeners: 'PLAINTEXT://127.0.0.1:0' }),
+    environment: systemEnvironment,
+    logger: silentLogger,
+    fileSystem: new MemoryFileSystem(),
+    services: [service],
+  })
+  onTestFinished(() => broker.close())
+  onTestFinished(finishLoad)
+  const { port } = service as TypedService<unknown, unknown, unknown, unknown>
+  // The first command creates the service's topic.
+  for (let count = 0; count < 2; count++)
+    expect(await port.submit('job', { kind: 'never applied' })).toHaveProperty('rejected')
 })
 
 it('a source topic loads its service, and retention keeps the records in the meantime', async () => {
