@@ -9,6 +9,7 @@ import type { Writer } from '../writer.ts'
 // ── DescribeLinkErasureRequest (1001) 0 ──
 
 export interface DescribeLinkErasureRequest extends Infer<typeof schema.DescribeLinkErasureRequest> {}
+export type DescribeLinkErasureRequestTopic = DescribeLinkErasureRequest['topics'][number]
 
 export function defaultDescribeLinkErasureRequest(): DescribeLinkErasureRequest {
   return {
@@ -17,18 +18,39 @@ export function defaultDescribeLinkErasureRequest(): DescribeLinkErasureRequest 
   }
 }
 
-export function readDescribeLinkErasureRequest(reader: Reader, _version: number): DescribeLinkErasureRequest {
+export function readDescribeLinkErasureRequest(reader: Reader, version: number): DescribeLinkErasureRequest {
   const id = reader.string(true)
-  const topicsCount = reader.arrayCount(true, 1)
-  const topics = reader.stringArray(topicsCount, true)
+  const topicsCount = reader.arrayCount(true, 3)
+  const topics: DescribeLinkErasureRequestTopic[] = []
+  for (let index = 0; index < topicsCount; index++) topics.push(readDescribeLinkErasureRequestTopic(reader, version))
   reader.skipTags()
   return { id, topics }
 }
 
-export function writeDescribeLinkErasureRequest(writer: Writer, _version: number, value: DescribeLinkErasureRequest): void {
+export function writeDescribeLinkErasureRequest(writer: Writer, version: number, value: DescribeLinkErasureRequest): void {
   writer.string(value.id, true)
   writer.arrayCount(value.topics.length, true)
-  writer.stringArray(value.topics, true)
+  for (const element of value.topics) writeDescribeLinkErasureRequestTopic(writer, version, element)
+  writer.unsignedVarint(0)
+}
+
+export function defaultDescribeLinkErasureRequestTopic(): DescribeLinkErasureRequestTopic {
+  return {
+    name: '',
+    topicId: '',
+  }
+}
+
+function readDescribeLinkErasureRequestTopic(reader: Reader, _version: number): DescribeLinkErasureRequestTopic {
+  const name = reader.string(true)
+  const topicId = reader.string(true)
+  reader.skipTags()
+  return { name, topicId }
+}
+
+function writeDescribeLinkErasureRequestTopic(writer: Writer, _version: number, value: DescribeLinkErasureRequestTopic): void {
+  writer.string(value.name, true)
+  writer.string(value.topicId, true)
   writer.unsignedVarint(0)
 }
 
@@ -37,7 +59,6 @@ export function writeDescribeLinkErasureRequest(writer: Writer, _version: number
 export interface DescribeLinkErasureResponse extends Infer<typeof schema.DescribeLinkErasureResponse> {}
 export type DescribeLinkErasureResponseTopic = DescribeLinkErasureResponse['topics'][number]
 export type DescribeLinkErasureResponseTopicPartition = NonNullable<DescribeLinkErasureResponseTopic['partitions']>[number]
-export type DescribeLinkErasureResponseTopicOrigin = NonNullable<DescribeLinkErasureResponseTopic['origins']>[number]
 
 export function defaultDescribeLinkErasureResponse(): DescribeLinkErasureResponse {
   return {
@@ -54,7 +75,7 @@ export function readDescribeLinkErasureResponse(reader: Reader, version: number)
   const errorMessage = reader.nullableString(true)
   const salt = reader.bytes(true)
   const hashes = reader.bytes(true)
-  const topicsCount = reader.arrayCount(true, 5)
+  const topicsCount = reader.arrayCount(true, 3)
   const topics: DescribeLinkErasureResponseTopic[] = []
   for (let index = 0; index < topicsCount; index++) topics.push(readDescribeLinkErasureResponseTopic(reader, version))
   reader.skipTags()
@@ -74,34 +95,25 @@ export function writeDescribeLinkErasureResponse(writer: Writer, version: number
 export function defaultDescribeLinkErasureResponseTopic(): DescribeLinkErasureResponseTopic {
   return {
     endOffsets: [],
-    coversAll: false,
     partitions: [],
-    origins: [],
   }
 }
 
 function readDescribeLinkErasureResponseTopic(reader: Reader, version: number): DescribeLinkErasureResponseTopic {
   const endOffsetsCount = reader.arrayCount(true, 8)
   const endOffsets = reader.int64Array(endOffsetsCount)
-  const coversAll = reader.bool()
   const partitionsCount = reader.nullableArrayCount(true, 2)
   const partitions: DescribeLinkErasureResponseTopicPartition[] | null = partitionsCount < 0 ? null : []
   for (let index = 0; index < partitionsCount; index++) partitions!.push(readDescribeLinkErasureResponseTopicPartition(reader, version))
-  const originsCount = reader.nullableArrayCount(true, 6)
-  const origins: DescribeLinkErasureResponseTopicOrigin[] | null = originsCount < 0 ? null : []
-  for (let index = 0; index < originsCount; index++) origins!.push(readDescribeLinkErasureResponseTopicOrigin(reader, version))
   reader.skipTags()
-  return { endOffsets, coversAll, partitions, origins }
+  return { endOffsets, partitions }
 }
 
 function writeDescribeLinkErasureResponseTopic(writer: Writer, version: number, value: DescribeLinkErasureResponseTopic): void {
   writer.arrayCount(value.endOffsets.length, true)
   writer.int64Array(value.endOffsets)
-  writer.bool(value.coversAll)
   writer.arrayCount(value.partitions === null ? -1 : value.partitions.length, true)
   if (value.partitions !== null) for (const element of value.partitions) writeDescribeLinkErasureResponseTopicPartition(writer, version, element)
-  writer.arrayCount(value.origins === null ? -1 : value.origins.length, true)
-  if (value.origins !== null) for (const element of value.origins) writeDescribeLinkErasureResponseTopicOrigin(writer, version, element)
   writer.unsignedVarint(0)
 }
 
@@ -121,40 +133,6 @@ function readDescribeLinkErasureResponseTopicPartition(reader: Reader, _version:
 function writeDescribeLinkErasureResponseTopicPartition(writer: Writer, _version: number, value: DescribeLinkErasureResponseTopicPartition): void {
   writer.arrayCount(value.offsets.length, true)
   writer.int64Array(value.offsets)
-  writer.unsignedVarint(0)
-}
-
-export function defaultDescribeLinkErasureResponseTopicOrigin(): DescribeLinkErasureResponseTopicOrigin {
-  return {
-    id: '',
-    name: '',
-    endOffsets: [],
-    coversAll: false,
-    partitions: [],
-  }
-}
-
-function readDescribeLinkErasureResponseTopicOrigin(reader: Reader, version: number): DescribeLinkErasureResponseTopicOrigin {
-  const id = reader.string(true)
-  const name = reader.string(true)
-  const endOffsetsCount = reader.arrayCount(true, 8)
-  const endOffsets = reader.int64Array(endOffsetsCount)
-  const coversAll = reader.bool()
-  const partitionsCount = reader.nullableArrayCount(true, 2)
-  const partitions: DescribeLinkErasureResponseTopicPartition[] | null = partitionsCount < 0 ? null : []
-  for (let index = 0; index < partitionsCount; index++) partitions!.push(readDescribeLinkErasureResponseTopicPartition(reader, version))
-  reader.skipTags()
-  return { id, name, endOffsets, coversAll, partitions }
-}
-
-function writeDescribeLinkErasureResponseTopicOrigin(writer: Writer, version: number, value: DescribeLinkErasureResponseTopicOrigin): void {
-  writer.string(value.id, true)
-  writer.string(value.name, true)
-  writer.arrayCount(value.endOffsets.length, true)
-  writer.int64Array(value.endOffsets)
-  writer.bool(value.coversAll)
-  writer.arrayCount(value.partitions === null ? -1 : value.partitions.length, true)
-  if (value.partitions !== null) for (const element of value.partitions) writeDescribeLinkErasureResponseTopicPartition(writer, version, element)
   writer.unsignedVarint(0)
 }
 
@@ -335,7 +313,7 @@ export function defaultListLinkErasuresResponseTopic(): ListLinkErasuresResponse
 function readListLinkErasuresResponseTopic(reader: Reader, version: number): ListLinkErasuresResponseTopic {
   const errorCode = reader.int16()
   const digest = reader.string(true)
-  const requestsCount = reader.arrayCount(true, 3)
+  const requestsCount = reader.arrayCount(true, 5)
   const requests: ListLinkErasuresResponseTopicRequest[] = []
   for (let index = 0; index < requestsCount; index++) requests.push(readListLinkErasuresResponseTopicRequest(reader, version))
   reader.skipTags()
@@ -353,19 +331,25 @@ function writeListLinkErasuresResponseTopic(writer: Writer, version: number, val
 export function defaultListLinkErasuresResponseTopicRequest(): ListLinkErasuresResponseTopicRequest {
   return {
     id: '',
+    originalId: '',
+    isComplete: false,
     reportState: 0,
   }
 }
 
 function readListLinkErasuresResponseTopicRequest(reader: Reader, _version: number): ListLinkErasuresResponseTopicRequest {
   const id = reader.string(true)
+  const originalId = reader.string(true)
+  const isComplete = reader.bool()
   const reportState = reader.int8()
   reader.skipTags()
-  return { id, reportState }
+  return { id, originalId, isComplete, reportState }
 }
 
 function writeListLinkErasuresResponseTopicRequest(writer: Writer, _version: number, value: ListLinkErasuresResponseTopicRequest): void {
   writer.string(value.id, true)
+  writer.string(value.originalId, true)
+  writer.bool(value.isComplete)
   writer.int8(value.reportState)
   writer.unsignedVarint(0)
 }
