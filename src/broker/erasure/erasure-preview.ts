@@ -9,11 +9,10 @@ import type { Cluster } from '../../kafka-client/cluster.ts'
 import type { ConsumedRecord } from '../../kafka-client/record.ts'
 import type { ErasureTopic } from '../../model/broker/erasure.ts'
 import type { PermissionCheck } from '../../model/security/permissions.ts'
-import { hasInternalTopicPrefix } from '../../storage/files/file-names.ts'
-import { archiveStatesOf } from '../archive/archive-state.ts'
-import type { MetadataImage, TopicImage } from '../metadata/metadata-image.ts'
+import type { TopicImage } from '../metadata/metadata-image.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { DelayedCopies } from './delayed-copies.ts'
+import { deletedTopicsOf } from './stored-erasure.ts'
 
 const PATTERNS_MAX = 100
 const PAGE_MS = 1_000
@@ -30,15 +29,6 @@ export function decodeKeys(texts: readonly string[], encoding: 'utf8' | 'base64'
       `key number ${canonical.indexOf(text) + 1} is not valid ${encoding}`,
     )
   })
-}
-
-/** Returns the deleted topics whose objects wait for `remote.delete.delay.ms`, with all of their offsets. */
-function deletedTopicsOf(image: MetadataImage): ErasureTopic[] {
-  const topics = new Map<string, ErasureTopic>()
-  for (const { id, topicId, state } of archiveStatesOf(image))
-    if (!image.topicsById.has(topicId) && state.folders.length > 0 && !hasInternalTopicPrefix(state.topic))
-      topics.set(id, { id, name: state.topic, endOffsets: [], coversAll: true })
-  return [...topics.values()]
 }
 
 /**

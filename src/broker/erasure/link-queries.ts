@@ -1,15 +1,9 @@
 import { createHash } from 'node:crypto'
-import { findDuplicates, sumBy } from '../../base/collections.ts'
+import { findDuplicates, getOrCreate, sumBy } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
-import { type Uuid, uuidFromString } from '../../base/uuid.ts'
-import {
-  type ErasureTopic,
-  LISTED_TOPICS_MAX,
-  REPORT_STATES,
-  type ReportState,
-} from '../../model/broker/erasure.ts'
+import { LISTED_TOPICS_MAX, REPORT_STATES, type ReportState } from '../../model/broker/erasure.ts'
 import type { Authorizer, Caller } from '../../model/security/access-control.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { apiError, ERROR_CODES, invalidRequest } from '../../protocol/error-codes.ts'
@@ -26,13 +20,7 @@ import {
 import { ERASURE_ENTRY_PREFIX, ERASURE_OWNER, ERASURE_REPORTS, erasureEntries } from '../metadata/erasures.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { HandlersFor } from '../net/handler.ts'
-import {
-  endOffsetOf,
-  erasureOf,
-  isInvalidErasure,
-  type StoredErasure,
-  validErasuresOf,
-} from './stored-erasure.ts'
+import { erasureOf, isInvalidErasure, type StoredErasure, validErasuresOf } from './stored-erasure.ts'
 
 /** One user can have this many of the reports on a request, so that it cannot displace those of other links. */
 const REPORTS_PER_USER_MAX = 4
@@ -44,6 +32,8 @@ const LISTED_REQUESTS_MAX = 20_000
 const SUCCESS = apiError('NONE')
 const STALE = apiError('REQUEST_TIMED_OUT', 'the controller is unavailable')
 
+const topicNames = new WeakMap<StoredErasure, ReadonlySet<string>>()
+
 type Reporter = Omit<MirrorReport, 'state'>
 
 /** Returns what the links of other clusters have reported about their copies. A link that is down reports nothing. */
@@ -52,13 +42,9 @@ export function mirrorReportsOf({ clusterState }: ClusterState, id: string): rea
 }
 
 /** Returns the state of a link's report on a request. `isFull` is set if all reports have reached their size limit. */
-function reportStateOf(
-  reports: readonly MirrorReport[],
-  reporter: Reporter,
-  { isCompleted, isFull }: { readonly isCompleted: boolean; readonly isFull: boolean },
-): ReportState {
+function reportStateOf(reports: readonly MirrorReport[], reporter: Reporter, isFull: boolean): ReportState {
   const own = reports.find((report) => isFrom(report, reporter))
-  if (own !== undefined) return own.state === 'done' && isCompleted ? 'closed' : own.state
+  if (own !== undefined) return own.state
   const hasSpace =
     !isFull &&
     reports.length < MIRROR_REPORTS_MAX &&
@@ -110,17 +96,18 @@ export class LinkQueries {
     let listedCount = 0
     for (const { name, digest: knownDigest } of request.topics) {
       if (listedCount >= LISTED_REQUESTS_MAX) break
-      const topicId = this.#readableTopicId(caller, name)
-      if (typeof topicId === 'number') {
-        response.topics.push({ errorCode: topicId, digest: '', requests: [] })
+      if (!this.#authorizer.allows(caller, 'read', 'topic', name)) {
+        response.topics.push({ errorCode: ERROR_CODES.TOPIC_AUTHORIZATION_FAILED, digest: '', requests: [] })
         continue
       }
-      const covering = all.filter((erasure) => covers(erasure, topicId))
+      const covering = all.filter((erasure) => covers(erasure, name))
       const digest = createHash('sha256')
         .update(covering.map(({ id }) => id).join())
         .digest('hex')
       const requests = await slice.map(digest === knownDigest ? [] : covering, (erasure) => ({
         id: erasure.id,
+        originalId: erasure.followUpOf ?? erasure.id,
+        isComplete: erasure.completion !== null,
         reportState: REPORT_STATES.indexOf(stateOf(erasure)),
       }))
       response.topics.push({ errorCode: ERROR_CODES.NONE, digest, requests })
@@ -135,19 +122,22 @@ export class LinkQueries {
     caller: Caller,
   ): ResponseOf<'DescribeLinkErasure'> {
     const empty = defaultDescribeLinkErasureResponse()
+    const names = topics.map(({ name }) => name)
     // Without duplicates, the size limit of an erasure request also limits the response.
-    if (findDuplicates(topics).size > 0) return { ...empty, ...invalidRequest('A topic is listed twice') }
-    const found = this.#find(caller, id, topics)
+    if (findDuplicates(names).size > 0) return { ...empty, ...invalidRequest('A topic is listed twice') }
+    const found = this.#find(caller, id, names)
     if ('errorCode' in found) return { ...empty, ...found }
-    const byId = new Map(found.erasure.topics.map((topic) => [uuidFromString(topic.id), topic]))
+    const byId = new Map(found.erasure.topics.map((topic) => [topic.id, topic]))
     return {
       ...SUCCESS,
       salt: Buffer.from(found.erasure.salt, 'base64'),
       hashes: Buffer.from(found.erasure.hashes, 'base64'),
-      topics: found.topicIds.map((topicId) => {
-        const topic = byId.get(topicId)!
-        const origins = topic.origins?.map((one) => ({ id: one.id, name: one.name, ...rangeOf(one) }))
-        return { ...rangeOf(topic), origins: origins ?? null }
+      topics: topics.map(({ name, topicId }) => {
+        const topic = byId.get(topicId)
+        // The caller's permission was checked for the name, so the ID must not select another topic.
+        if (topic?.name !== name) return { endOffsets: [], partitions: null }
+        const partitions = topic.offsets?.map((list) => ({ offsets: [...list] })) ?? null
+        return { endOffsets: [...topic.endOffsets], partitions }
       }),
     }
   }
@@ -185,14 +175,7 @@ export class LinkQueries {
     const { image } = this.#metadata
     const length = sumBy(erasureEntries(image), ([, configs]) => configs.get(ERASURE_REPORTS)?.length ?? 0)
     const isFull = length >= REPORTS_LENGTH_MAX
-    return ({ id, completion }) =>
-      reportStateOf(mirrorReportsOf(image, id), reporter, { isCompleted: completion !== null, isFull })
-  }
-
-  /** Returns the ID of a topic, or an error code. */
-  #readableTopicId(caller: Caller, name: string): Uuid | number {
-    if (!this.#authorizer.allows(caller, 'read', 'topic', name)) return ERROR_CODES.TOPIC_AUTHORIZATION_FAILED
-    return this.#metadata.image.topics.get(name)?.id ?? ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
+    return ({ id }) => reportStateOf(mirrorReportsOf(image, id), reporter, isFull)
   }
 
   /** Returns a request if it covers all of these topics and the caller may read them. The error hides which it lacks. */
@@ -204,13 +187,8 @@ export class LinkQueries {
     )
     const erasure = isInvalidErasure(image, id) ? null : erasureOf(image, id)
     if (erasure?.kind !== 'keys' || topics.length === 0) return notFound
-    const topicIds: Uuid[] = []
-    for (const name of topics) {
-      const topicId = this.#readableTopicId(caller, name)
-      if (typeof topicId === 'number' || !covers(erasure, topicId)) return notFound
-      topicIds.push(topicId)
-    }
-    return { erasure, topicIds }
+    const isReadable = (name: string) => this.#authorizer.allows(caller, 'read', 'topic', name)
+    return topics.every((name) => isReadable(name) && covers(erasure, name)) ? { erasure } : notFound
   }
 }
 
@@ -218,12 +196,8 @@ function reporterOf({ clusterId, link }: Omit<Reporter, 'user'>, { principal }: 
   return { clusterId, link, user: principal.name.slice(0, 100).replace(/\p{C}/gu, '?') }
 }
 
-/** A request for the services' logs covers no topic that a link mirrors. */
-function covers(erasure: StoredErasure, topicId: Uuid): boolean {
-  return erasure.kind === 'keys' && endOffsetOf(erasure, { topicId, index: 0 }) !== null
-}
-
-function rangeOf({ endOffsets, coversAll = false, offsets }: Omit<ErasureTopic, 'origins'>) {
-  const partitions = offsets?.map((list) => ({ offsets: [...list] })) ?? null
-  return { endOffsets: [...endOffsets], coversAll, partitions }
+/** Another cluster can still have the records of a deleted topic, so the name decides. A request without keys covers none. */
+function covers(erasure: StoredErasure, name: string): boolean {
+  const names = getOrCreate(topicNames, erasure, () => new Set(erasure.topics.map((topic) => topic.name)))
+  return erasure.kind === 'keys' && names.has(name)
 }

@@ -3,6 +3,8 @@ import { getOrCreate } from '../../base/collections.ts'
 import { type Environment, expiryMs } from '../../base/environment.ts'
 import { type Uuid, uuidFromString, uuidToString } from '../../base/uuid.ts'
 import { coveredEndOffset, type Erasure, type ErasureTopic } from '../../model/broker/erasure.ts'
+import { hasInternalTopicPrefix } from '../../storage/files/file-names.ts'
+import { archiveStatesOf } from '../archive/archive-state.ts'
 import { type ClusterState, entryConfigs } from '../metadata/cluster-entry.ts'
 import { alterEntry, EntryWriteError, removeEntry } from '../metadata/cluster-entry-writes.ts'
 import {
@@ -95,6 +97,15 @@ export function completedErasureIds(
 /** Returns the valid requests that a link has copied, and not started yet. */
 export function deferredErasuresOf(image: ClusterState, link: string): StoredErasure[] {
   return selectValid(image, (configs) => configs.get(DEFERRED) === link)
+}
+
+/** Returns the deleted topics whose objects wait for `remote.delete.delay.ms`, with all of their offsets. */
+export function deletedTopicsOf(image: MetadataImage): ErasureTopic[] {
+  const topics = new Map<string, ErasureTopic>()
+  for (const { id, topicId, state } of archiveStatesOf(image))
+    if (!image.topicsById.has(topicId) && state.folders.length > 0 && !hasInternalTopicPrefix(state.topic))
+      topics.set(id, { id, name: state.topic, endOffsets: [], coversAll: true })
+  return [...topics.values()]
 }
 
 /** Returns the data directories of the cluster's brokers. */

@@ -1,7 +1,7 @@
 import { sumBy } from '../../base/collections.ts'
 import { WRITE_FENCED_MESSAGE } from '../../model/broker/write-fence.ts'
 import type { MetadataChange, MetadataImage } from './metadata-image.ts'
-import { isWriteFenced } from './write-fence.ts'
+import { isFullyFenced, isWriteFenced } from './write-fence.ts'
 
 /** An entry of `MetadataImage.clusterState` with this prefix holds an erasure request. */
 export const ERASURE_ENTRY_PREFIX = 'erasure:'
@@ -16,6 +16,8 @@ export const ERASURE_REPORTS = 'reports'
 
 /** The owner of the requests that a restore adds. */
 export const RESTORE_OWNER = 'restore'
+/** The owner of the requests that links copy. They count as one user, and thus leave half of the limits to local requests. */
+export const LINKS_OWNER = 'links'
 
 const OPEN_MAX = 100
 const ENTRY_LENGTH_MAX = 900 * 1024
@@ -55,8 +57,9 @@ export function validateErasureLimits(name: string, added: Configs, image: Metad
   if (!name.startsWith(ERASURE_ENTRY_PREFIX) || image.clusterState.has(name) || added.size === 0) return null
   // A request cannot complete without its follow-ups, so they have limits of their own.
   if (added.has(ERASURE_FOLLOW_UP_OF)) return null
-  // The final backup of a fenced cluster must have every acknowledged request.
-  if (isWriteFenced(image)) return WRITE_FENCED_MESSAGE
+  // The final backup of a fenced cluster must have every acknowledged request. A link copies its requests again.
+  const isFenced = ownerOf(added) === LINKS_OWNER ? isFullyFenced(image) : isWriteFenced(image)
+  if (isFenced) return WRITE_FENCED_MESSAGE
   const countOpen = (configs: Configs) =>
     configs.has(ERASURE_COMPLETION) || configs.has(ERASURE_FOLLOW_UP_OF) ? 0 : 1
   if (excessOf(added, image, countOpen, OPEN_MAX) > 0)

@@ -17,9 +17,9 @@ export const LISTED_TOPICS_MAX = 100
 /**
  * The states of a link's report on a request of its source, by protocol code.
  * - `missing`: the link has not reported yet. `unwanted`: the same, but the source has no space for a report.
- * - `pending`, `done`: the link's latest report. `closed`: `done`, and the source has completed the request too.
+ * - `pending`, `done`: the link's latest report. `done` is final: both clusters have completed the request.
  */
-export const REPORT_STATES = ['missing', 'unwanted', 'pending', 'done', 'closed'] as const
+export const REPORT_STATES = ['missing', 'unwanted', 'pending', 'done'] as const
 export type ReportState = (typeof REPORT_STATES)[number]
 const ITEMS_MAX = 100_000
 
@@ -30,7 +30,7 @@ export interface ErasureTopic {
   readonly name: string
   /** By partition index, the offset from which records are kept. */
   readonly endOffsets: readonly number[]
-  /** In a link's copy whose `endOffsets` were lowered to those of a mirror, the source's. A repair can still fetch up to them. */
+  /** In a link's copy whose `endOffsets` were changed to those of a mirror, the source's. A repair can still fetch up to them. */
   readonly sourceEndOffsets?: readonly number[] | undefined
   /** Keeps the records with a later timestamp. Only `MirrorErasures` sets it, and it is never stored. */
   readonly timestampMsMax?: number | undefined

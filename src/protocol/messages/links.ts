@@ -31,8 +31,15 @@ export const ListLinkErasuresResponse = responseTo(ListLinkErasuresRequest, {
   topics: array().of({
     errorCode: int16(),
     digest: string(),
-    // `reportState` is an index into `REPORT_STATES`.
-    requests: array().of({ id: string(), reportState: int8() }),
+    // The requests that cover a topic with this name, also a deleted one.
+    requests: array().of({
+      id: string(),
+      // The ID of a follow-up's original, or else `id`.
+      originalId: string(),
+      isComplete: bool(),
+      // An index into `REPORT_STATES`.
+      reportState: int8(),
+    }),
   }),
 })
 
@@ -40,24 +47,17 @@ export const DescribeLinkErasureRequest = message({
   ...PRIVATE,
   name: 'DescribeLinkErasure',
   key: 1001,
-  fields: { id: string(), topics: array().of(string()) },
+  fields: { id: string(), topics: array().of({ name: string(), topicId: string() }) },
 })
-
-/** The fields of an `ErasureTopic` that select records. */
-const range = {
-  endOffsets: array().of(int64()),
-  coversAll: bool(),
-  partitions: array({ nullable: true }).of({ offsets: array().of(int64()) }),
-}
 
 export const DescribeLinkErasureResponse = responseTo(DescribeLinkErasureRequest, {
   ...outcome,
   salt: bytes(),
   hashes: bytes(),
-  // In the order of the request.
+  // In the order of the request. `endOffsets` is empty if the topic with that ID did not exist at the time.
   topics: array().of({
-    ...range,
-    origins: array({ nullable: true }).of({ id: string(), name: string(), ...range }),
+    endOffsets: array().of(int64()),
+    partitions: array({ nullable: true }).of({ offsets: array().of(int64()) }),
   }),
 })
 

@@ -286,7 +286,7 @@ it('denies every erasure query to a user who has all topic permissions and can d
   const errorCodes = async () =>
     [
       await bob.request('ListLinkErasures', { ...reporter, topics: [{ name: 'orders', digest: '' }] }),
-      await bob.request('DescribeLinkErasure', { id: erasure.id, topics: ['orders'] }),
+      await bob.request('DescribeLinkErasure', { id: erasure.id, topics: [{ name: 'orders', topicId: '' }] }),
       await bob.request('ReportLinkErasure', { ...reporter, id: erasure.id, topic: 'orders' }),
       await bob.request('DescribeLinkRoles', {}),
     ].map(({ errorCode }) => errorCode)
@@ -357,8 +357,11 @@ it('reveals erasure requests only for topics that a link may read, and lets a so
     { errorCode: 0, requests: [{ id: erasure.id }] },
     { errorCode: 29, requests: [] },
   ])
-  const describeAsBob = (...names: string[]) =>
-    bob.request('DescribeLinkErasure', { id: erasure.id, topics: names })
+  const [orders, secret] = erasure.topics.map(({ id }) => id)
+  const describeById = (topicId: string, names: string[]) =>
+    bob.request('DescribeLinkErasure', { id: erasure.id, topics: names.map((name) => ({ name, topicId })) })
+  const describeAsBob = (...names: string[]) => describeById(orders!, names)
+  expect(await describeById(secret!, ['orders'])).toMatchObject({ topics: [{ endOffsets: [] }] })
   expect(await describeAsBob('orders')).toMatchObject({ errorCode: 0, topics: [{ endOffsets: [1] }] })
   for (const names of [[], ['secret'], ['orders', 'secret'], ['orders', 'orders']])
     expect(await describeAsBob(...names)).toMatchObject({ hashes: Buffer.alloc(0), topics: [] })

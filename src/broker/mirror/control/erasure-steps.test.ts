@@ -13,10 +13,20 @@ const copy = (topic: string, isComplete: boolean) => ({
   completion: isComplete ? {} : null,
 })
 
-function planOf(local: ReturnType<typeof copy>[], reportState: ReportState, topics = ['t']) {
+function planOf(
+  local: ReturnType<typeof copy>[],
+  reportState: ReportState,
+  topics = ['t'],
+  isComplete = true,
+) {
   const plan = new ErasurePlan<string>(local)
   for (const topic of topics)
-    plan.add({ topic, topicId: topic, digest: 'd', requests: [{ id: ID, reportState }] })
+    plan.add({
+      topic,
+      topicId: topic,
+      digest: 'd',
+      requests: [{ id: ID, originalId: ID, isComplete, reportState }],
+    })
   return plan
 }
 
@@ -33,9 +43,8 @@ describe('the plan for a request of the source', () => {
     ['none', 'missing', 'pending', true, false],
     ['none', 'unwanted', null, true, false],
     ['none', 'pending', null, true, false],
-    ['none', 'done', null, true, false],
-    ['none', 'closed', null, false, true],
-    ['for another topic', 'closed', null, true, false],
+    ['none', 'done', null, false, true],
+    ['for another topic', 'done', null, true, false],
     ['open', 'missing', 'pending', false, false],
     ['open', 'pending', null, false, false],
     ['open', 'done', null, false, false],
@@ -44,24 +53,33 @@ describe('the plan for a request of the source', () => {
     ['complete', 'pending', 'done', false, false],
     ['complete', 'unwanted', null, false, true],
     ['complete', 'done', null, false, true],
-    ['complete', 'closed', null, false, true],
   ] as const)('with the copy %s and the report %s', (local, state, report, isCopied, isSettled) => {
     const plan = planOf(LOCAL[local], state)
     const step = { id: ID, topic: 't', report, missing: isCopied ? ['t'] : [] }
-    expect(plan.steps()).toEqual(report === null && !isCopied ? [] : [step])
+    expect(plan.steps(false)).toEqual(report === null && !isCopied ? [] : [step])
     expect(plan.settled.has('t')).toBe(isSettled)
   })
 
   it('is done only when the copies of all topics are complete', () => {
-    expect(planOf(LOCAL.complete, 'missing', ['t', 'u']).steps()).toEqual([
+    expect(planOf(LOCAL.complete, 'missing', ['t', 'u']).steps(false)).toEqual([
       { id: ID, topic: 't', report: 'pending', missing: ['u'] },
     ])
   })
 
   it('is not done while the source hides the requests of a topic', () => {
+    expect(planOf(LOCAL.complete, 'pending').steps(true)).toEqual([])
+  })
+
+  it('is not done while the source has not completed it', () => {
+    expect(planOf(LOCAL.complete, 'pending', ['t'], false).steps(false)).toEqual([])
+  })
+
+  it('is not done before the copy of its follow-up', () => {
     const plan = planOf(LOCAL.complete, 'pending')
-    plan.addUnlisted()
-    expect(plan.steps()).toEqual([])
+    const id = 'b'.repeat(24)
+    const requests = [{ id, originalId: ID, isComplete: true, reportState: 'pending' }] as const
+    plan.add({ topic: 'u', topicId: 'u', digest: 'd', requests })
+    expect(plan.steps(false)).toEqual([{ id, topic: 'u', report: null, missing: ['u'] }])
   })
 })
 
@@ -89,12 +107,10 @@ describe("a link's share of the erasure limits", () => {
 })
 
 describe("the copy of a source's request", () => {
-  const mirrors = [{ id: ZERO_UUID, name: 'a.t' }]
+  const mirrors = [{ id: uuidToString(ZERO_UUID), name: 'a.t', sourceTopicId: 'source' }]
   const local = { id: uuidToString(ZERO_UUID), name: 'a.t', endOffsets: [5] }
-  const range = { endOffsets: [5], coversAll: false, partitions: null }
-  const topic = { ...range, origins: null }
+  const topic = { endOffsets: [5], partitions: null }
   const response = { salt: Buffer.alloc(16), hashes: Buffer.alloc(12), topics: [topic] }
-  const origin = { id: local.id, name: 'later' }
   it.each([
     ['has the local topic', {}, local],
     [
@@ -102,12 +118,6 @@ describe("the copy of a source's request", () => {
       { topics: [{ ...topic, partitions: [{ offsets: [3] }] }] },
       { ...local, offsets: [[3]] },
     ],
-    [
-      'keeps the origins',
-      { topics: [{ ...topic, origins: [{ ...origin, ...range }] }] },
-      { ...local, origins: [{ ...origin, endOffsets: [5] }] },
-    ],
-    ['needs a range for each topic', { topics: [] }, null],
     ['needs keys', { hashes: Buffer.alloc(0) }, null],
     ['needs whole hashes', { hashes: Buffer.alloc(13) }, null],
     ['needs valid offsets', { topics: [{ ...topic, endOffsets: [-1] }] }, null],

@@ -4,7 +4,7 @@ import type { Erasure, ReportState } from '../../../model/broker/erasure.ts'
 
 /* The decisions of `ErasureCopier`, without I/O. */
 
-/** A copy's ID starts with this many digits of the original's, also after a chain of links. */
+/** A copy's ID starts with this many digits of the original's, so a failback does not copy a request back. */
 export const ORIGIN_LENGTH = 16
 /** The limits of all links together. They leave half of the cluster's limits to local requests. */
 const OPEN_MAX = 48
@@ -18,13 +18,22 @@ interface LocalRequest {
   readonly completion: object | null
 }
 
-/** The source's requests for one mirror topic. They are empty if they have not changed since `digest` was settled. */
+/** A request of the source. */
+interface ListedRequest {
+  readonly id: string
+  /** The ID of a follow-up's original, or else `id`. */
+  readonly originalId: string
+  readonly isComplete: boolean
+  readonly reportState: ReportState
+}
+
+/** The source's requests for the name of one local topic. They are empty if they have not changed since `digest` was settled. */
 export interface Listing<Topic> {
   readonly topic: Topic
   /** The ID of the local topic, in Kafka's text form. */
   readonly topicId: string
   readonly digest: string
-  readonly requests: readonly { readonly id: string; readonly reportState: ReportState }[]
+  readonly requests: readonly ListedRequest[]
 }
 
 /** The work that one request of the source needs. At least one of `report` and `missing` is set. */
@@ -37,17 +46,22 @@ export interface ErasureStep<Topic> {
   readonly missing: readonly Topic[]
 }
 
-/** Compares the requests of a source with the local ones, one listing at a time. */
+/**
+ * Compares the requests of a source with the local ones, one listing at a time.
+ *
+ * A report of `done` cannot be taken back, so it needs three proofs:
+ * - This cluster has completed a copy of the request, and of each follow-up, for every local topic that they cover.
+ * - The source has completed the request. Until then, it can add follow-ups, and a new mirror can fetch the records.
+ * - The source has listed the requests of every topic that the link has brought here.
+ */
 export class ErasurePlan<Topic> {
   /** By topic ID, the digests of the listings that need no more work. The source omits them while they are current. */
   readonly settled = new Map<string, string>()
   /** By origin and then by topic ID, the state of the local copy. */
   readonly #copies = new Map<string, Map<string, 'open' | 'complete'>>()
-  readonly #requests = new Map<
-    string,
-    { topic: Topic; reportState: ReportState; missing: Set<Topic>; isDone: boolean }
-  >()
-  #hasUnlistedTopic = false
+  readonly #requests = new Map<string, { topic: Topic; reportState: ReportState; missing: Set<Topic> }>()
+  /** The IDs of the requests that lack one of the first two proofs. */
+  readonly #unproven = new Set<string>()
 
   /** @param local the valid local requests. An invalid copy thus counts as missing, and is never reported as done. */
   constructor(local: readonly LocalRequest[]) {
@@ -59,39 +73,40 @@ export class ErasurePlan<Topic> {
     }
   }
 
+  /** Whether the source waits for a report of `done`. */
+  get isAwaited(): boolean {
+    return [...this.#requests.values()].some(({ reportState }) => awaitsReport(reportState))
+  }
+
   get requestCount(): number {
     return this.#requests.size
   }
 
   add({ topic, topicId, digest, requests }: Listing<Topic>): void {
     this.settled.set(topicId, digest)
-    for (const { id, reportState } of requests) {
+    for (const { id, originalId, isComplete, reportState } of requests) {
       const copies = this.#copies.get(id.slice(0, ORIGIN_LENGTH))
       // The copy was completed and then evicted. The source has none of the records, so no topic can get them again.
-      if (reportState === 'closed' && copies === undefined) continue
-      const request = getOrCreate(this.#requests, id, () => ({
-        topic,
-        reportState,
-        missing: new Set<Topic>(),
-        isDone: true,
-      }))
+      if (reportState === 'done' && copies === undefined) continue
+      const request = getOrCreate(this.#requests, id, () => ({ topic, reportState, missing: new Set() }))
       const copy = copies?.get(topicId) ?? 'missing'
       if (copy === 'missing') request.missing.add(topic)
-      if (copy !== 'complete') request.isDone = false
+      if (copy !== 'complete' || !isComplete) this.#unproven.add(id).add(originalId)
       if (copy !== 'complete' || awaitsReport(reportState)) this.settled.delete(topicId)
     }
   }
 
-  /** Records that the source did not list the requests of a topic. Any request may cover it, so none is done. */
-  addUnlisted(): void {
-    this.#hasUnlistedTopic = true
-  }
-
-  /** Returns the work, in the order in which the source has listed the requests. */
-  steps(): ErasureStep<Topic>[] {
-    return [...this.#requests].flatMap(([id, { topic, reportState, missing, isDone }]) => {
-      assert(!isDone || missing.size === 0, 'an erasure request with a missing copy must not count as done')
-      const state = isDone && !this.#hasUnlistedTopic ? 'done' : 'pending'
+  /**
+   * Returns the work, in the order in which the source has listed the requests.
+   * @param hasUnlistedTopic Any request may cover such a topic, so none is done.
+   */
+  steps(hasUnlistedTopic: boolean): ErasureStep<Topic>[] {
+    return [...this.#requests].flatMap(([id, { topic, reportState, missing }]) => {
+      const state = hasUnlistedTopic || this.#unproven.has(id) ? 'pending' : 'done'
+      assert(
+        state === 'pending' || missing.size === 0,
+        'an erasure request with a missing copy must not be done',
+      )
       const report = awaitsReport(reportState) && reportState !== state ? state : null
       return report === null && missing.size === 0 ? [] : { id, topic, report, missing: [...missing] }
     })

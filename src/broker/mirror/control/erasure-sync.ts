@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { assert } from '../../../base/assert.ts'
-import { isSameJson } from '../../../base/collections.ts'
+import { groupBy, isSameJson } from '../../../base/collections.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { uuidFromString, uuidToString } from '../../../base/uuid.ts'
 import { isKafkaError } from '../../../kafka-client/client-error.ts'
@@ -18,19 +18,20 @@ import type { Link, MirrorPartitionStatus } from '../../../model/broker/link.ts'
 import { ERROR_CODES, errorName } from '../../../protocol/error-codes.ts'
 import type {
   DescribeLinkErasureResponse,
-  DescribeLinkErasureResponseTopic,
   ListLinkErasuresResponse,
 } from '../../../protocol/generated/links.ts'
 import {
   completedErasureIds,
   deferredErasuresOf,
+  deletedTopicsOf,
   disksOf,
   erasureConfigs,
   isInvalidErasure,
   validErasuresOf,
 } from '../../erasure/stored-erasure.ts'
 import { DEFERRED } from '../../metadata/erasure-entry.ts'
-import { ERASURE_ENTRY_PREFIX, erasuresToEvict } from '../../metadata/erasures.ts'
+import { ERASURE_ENTRY_PREFIX, erasuresToEvict, LINKS_OWNER } from '../../metadata/erasures.ts'
+import { reservingLinkOf } from '../../metadata/link-selection.ts'
 import { alterConfigsCommand } from '../../metadata/metadata-command.ts'
 import { mirrorOf } from '../../options/mirror-configs.ts'
 import { admitCopy, ErasurePlan, type ErasureStep, type Listing, ORIGIN_LENGTH } from './erasure-steps.ts'
@@ -40,7 +41,6 @@ import {
   isStoppedForGood,
   type LinkAccess,
   type LinkContext,
-  type MirrorTopic,
   mirrorTopicsOf,
   onTopic,
   ownerDenial,
@@ -49,16 +49,28 @@ import {
 } from './link-context.ts'
 import { errorProblem, LinkError, type LinkProblem, warningProblem } from './link-problem.ts'
 
-/** All links count as one user, so that they leave half of the cluster's limits to local requests. */
-const OWNER = 'links'
 const REQUESTS_MAX = 50_000
 /** The requests that one round copies or reports. Later rounds do the rest. */
 const STEPS_PER_ROUND_MAX = 50
 
 const INVALID_AT_SOURCE =
   "the source has an invalid erasure request, which can cover any topic: see 'millrace cluster health' there"
+const UNLISTED =
+  "the source's erasure requests do not reach this topic, so the link reports none as done: run 'millrace erase' in this cluster too"
 
-/** Copies the erasure requests of a Millrace source for the topics that one link mirrors, and reports their state. */
+/** A local topic to which the source's requests for its name apply. */
+interface Target {
+  /** In Kafka's text form. */
+  readonly id: string
+  readonly name: string
+  /** The ID of the mirrored topic at the source. Null for a deleted topic, whose records remain only in the archive. */
+  readonly sourceTopicId: string | null
+}
+
+/**
+ * Makes each erasure request of a Millrace source a request of this cluster, and reports its completion. As a local request
+ * for the same names would, the copies cover the link's mirrors and the deleted topics with their names.
+ */
 export class ErasureCopier {
   readonly #context: LinkContext
   readonly #sync: LinkAccess
@@ -72,20 +84,39 @@ export class ErasureCopier {
 
   /** @param names the local topics whose source topic exists and is the mirrored one */
   async run(link: Link, names: ReadonlySet<string>, problems: LinkProblem[]): Promise<void> {
-    const topics = mirrorTopicsOf(this.#context, link.name).filter(({ name }) => names.has(name))
-    const steps = await this.#list(link, topics, problems)
+    const { image } = this.#context.metadata
+    const mirrors = mirrorTopicsOf(this.#context, link.name)
+    const mirrorNames = new Set(mirrors.map(({ name }) => name))
+    const targets: Target[] = [
+      ...mirrors
+        .filter(({ name }) => names.has(name))
+        .map(({ id, name, mirror }) => ({ id: uuidToString(id), name, sourceTopicId: mirror.topicId })),
+      ...deletedTopicsOf(image)
+        .filter(({ name }) => mirrorNames.has(name) || reservingLinkOf(image, name) === link.name)
+        .map(({ id, name }) => ({ id, name, sourceTopicId: null })),
+    ]
+    // These have records of the source, but the source's requests no longer reach them.
+    const unlisted = [
+      ...[...mirrorNames].filter((name) => !names.has(name)),
+      ...(link.promotedTopics ?? [])
+        .map((name) => link.prefix + name)
+        .filter((name) => image.topics.has(name)),
+    ]
+    const plan = await this.#list(link, targets, unlisted, problems)
+    if (plan?.isAwaited && unlisted.length > 0) problems.push(warningProblem('topic', unlisted[0]!, UNLISTED))
+    const steps = plan?.steps(unlisted.length > 0) ?? []
     let failure: Error | null = null
     for (const step of steps.slice(0, STEPS_PER_ROUND_MAX)) {
       await this.#report(link, step)
-      try {
-        if (step.missing.length > 0) await this.#copy(link, step.id, step.missing)
-      } catch (error) {
-        // A request that is invalid or does not fit must not hold back the later ones.
-        if (!(error instanceof LinkError || isKafkaError(error))) throw error
-        failure ??= error
-      }
+      // A deleted topic gets a copy of its own, which waits for no mirror and needs another permission.
+      for (const group of groupBy(step.missing, (target) => target.sourceTopicId === null).values())
+        await this.#copy(link, step.id, group).catch((error: unknown) => {
+          // A request that is invalid or does not fit must not hold back the later ones.
+          if (!(error instanceof LinkError || isKafkaError(error))) throw error
+          failure ??= error
+        })
     }
-    for (const { id } of deferredErasuresOf(this.#context.metadata.image, link.name))
+    for (const { id } of deferredErasuresOf(image, link.name))
       problems.push(
         warningProblem('link', link.name, `erasure request ${id} waits until the mirrors have its records`),
       )
@@ -94,26 +125,26 @@ export class ErasureCopier {
       throw new LinkError('unavailable', 'more requests remain for the next round')
   }
 
-  /** Returns the work that the source's requests need. */
-  async #list(link: Link, topics: readonly MirrorTopic[], problems: LinkProblem[]) {
+  /** Resolves to the plan, if the source can have requests. Adds the topics whose requests it hides to `unlisted`. */
+  async #list(link: Link, topics: readonly Target[], unlisted: string[], problems: LinkProblem[]) {
     const { metadata, environment } = this.#context
     const { image } = metadata
     const slice = new TimeSlice(environment)
-    let plan: ErasurePlan<MirrorTopic> | undefined
+    let plan: ErasurePlan<Target> | undefined
     for (let start = 0; start < topics.length; ) {
       const chunk = topics.slice(start, start + LISTED_TOPICS_MAX)
       const request = {
         ...reporterOf(this.#context, link),
-        topics: chunk.map(({ id, mirror }) => ({
-          name: mirror.topic,
-          digest: this.#settled.get(uuidToString(id)) ?? '',
+        topics: chunk.map((target) => ({
+          name: sourceNameOf(link, target),
+          digest: this.#settled.get(target.id) ?? '',
         })),
       }
       const response = await this.#sync.read(link, (source) =>
         requestFromMillrace(source, 'ListLinkErasures', request),
       )
       // Apache Kafka has no erasure requests.
-      if (response === null) return []
+      if (response === null) return undefined
       if (response.topics.length === 0 || response.topics.length > chunk.length) throw invalidResponse()
       if (response.hasInvalidRequests && start === 0)
         problems.push(errorProblem('link', link.name, INVALID_AT_SOURCE))
@@ -123,8 +154,8 @@ export class ErasureCopier {
         if (result.errorCode === ERROR_CODES.NONE) plan.add(listingOf(topic, result))
         else {
           const message = `cannot list its erasure requests at the source: ${errorName(result.errorCode)}`
-          problems.push(errorProblem('topic', topic.name, message))
-          plan.addUnlisted()
+          if (topic.sourceTopicId !== null) problems.push(errorProblem('topic', topic.name, message))
+          unlisted.push(topic.name)
         }
         if (plan.requestCount > REQUESTS_MAX) throw invalidResponse()
         if (slice.isExpired) await slice.next()
@@ -132,16 +163,16 @@ export class ErasureCopier {
       start += response.topics.length
     }
     this.#settled = plan?.settled ?? new Map()
-    return plan?.steps() ?? []
+    return plan
   }
 
   /** The report only informs the source's operator, so a rejected one delays no copy. The next round repeats it. */
-  async #report(link: Link, { id, topic, report }: ErasureStep<MirrorTopic>): Promise<void> {
+  async #report(link: Link, { id, topic, report }: ErasureStep<Target>): Promise<void> {
     if (report === null) return
     const request = {
       ...reporterOf(this.#context, link),
       id,
-      topic: topic.mirror.topic,
+      topic: sourceNameOf(link, topic),
       isDone: report === 'done',
     }
     await this.#sync.read(link, (source) =>
@@ -152,26 +183,33 @@ export class ErasureCopier {
   }
 
   /** Stores a deferred copy of a request for these topics. */
-  async #copy(link: Link, sourceId: string, mirrors: readonly MirrorTopic[]): Promise<void> {
+  async #copy(link: Link, sourceId: string, targets: readonly Target[]): Promise<void> {
     const context = this.#context
     const { image } = context.metadata
-    const request = { id: sourceId, topics: mirrors.map(({ mirror }) => mirror.topic) }
+    const names = [...new Set(targets.map(({ name }) => name))]
+    const isDeleted = targets[0]!.sourceTopicId === null
+    // For deleted topics, only the keys are needed.
+    const topics = (isDeleted ? targets.slice(0, 1) : targets).map((target) => ({
+      name: sourceNameOf(link, target),
+      topicId: target.sourceTopicId ?? '',
+    }))
     const response = await this.#sync.read(link, (source) =>
-      requestFromMillrace(source, 'DescribeLinkErasure', request),
+      requestFromMillrace(source, 'DescribeLinkErasure', { id: sourceId, topics }),
     )
-    const erasure = response && copyOf(sourceId, response, mirrors, context.environment.wallMs())
+    if (response?.topics.length !== topics.length) throw invalidResponse()
+    const erasure = copyOf(sourceId, response, targets, context.environment.wallMs())
     if (erasure === null) throw invalidResponse()
-    const names = mirrors.map(({ name }) => name)
     await this.#sync.change(link, async () => {
       // The ID follows from the topics, so a repeated copy finds the first one.
       if (isInvalidErasure(image, erasure.id))
         throw new LinkError('conflict', `the copy ${erasure.id} is invalid: see 'millrace cluster health'`)
       if (image.clusterState.has(ERASURE_ENTRY_PREFIX + erasure.id)) return
-      // The source can already replace the records of a mirror, so erasing them needs no other permission.
+      // The source can already replace the records of a mirror, so erasing them needs no other permission. A
+      // deleted topic need not have been a mirror.
       const denial = ownerDenial(
         context,
         link,
-        names.flatMap((name) => onTopic(name, 'write')),
+        names.flatMap((name) => onTopic(name, isDeleted ? 'delete' : 'write')),
       )
       if (denial !== null) throw new LinkError('conflict', denial)
       const evictable = () => completedErasureIds(image, context.environment)
@@ -196,54 +234,53 @@ function reporterOf({ metadata }: LinkContext, link: Link) {
   return { clusterId: metadata.image.clusterId, link: link.name }
 }
 
+function sourceNameOf({ prefix }: Link, { name }: Target): string {
+  return name.slice(prefix.length)
+}
+
 /** @throws LinkError if the listing is invalid */
 function listingOf(
-  topic: MirrorTopic,
+  topic: Target,
   { digest, requests }: ListLinkErasuresResponse['topics'][number],
-): Listing<MirrorTopic> {
+): Listing<Target> {
   if (digest.length > 64) throw invalidResponse()
-  const parsed = requests.map(({ id, reportState: code }) => {
+  const parsed = requests.map(({ id, originalId, isComplete, reportState: code }) => {
     const reportState = REPORT_STATES[code]
-    if (!isErasureId(id) || reportState === undefined) throw invalidResponse()
-    return { id, reportState }
+    if (!isErasureId(id) || !isErasureId(originalId) || reportState === undefined) throw invalidResponse()
+    return { id, originalId, isComplete, reportState }
   })
-  return { topic, topicId: uuidToString(topic.id), digest, requests: parsed }
+  return { topic, topicId: topic.id, digest, requests: parsed }
 }
 
 /**
  * Returns the local copy of a request, or null if the response is invalid. The source determines only the keys and the
- * offsets, so it cannot erase in other topics than `mirrors`.
+ * offsets, so it cannot erase in other topics than `targets`. A deleted one gets its range when the copy starts.
  */
 export function copyOf(
   sourceId: string,
   { salt, hashes, topics }: Pick<DescribeLinkErasureResponse, 'salt' | 'hashes' | 'topics'>,
-  mirrors: readonly Pick<MirrorTopic, 'id' | 'name'>[],
+  targets: readonly Target[],
   nowMs: number,
 ): KeyErasure | null {
-  if (topics.length !== mirrors.length) return null
-  const hash = createHash('sha256').update(String(mirrors.map(({ id }) => id)))
+  const hash = createHash('sha256').update(String(targets.map(({ id }) => id)))
   const erasure = {
     kind: 'keys',
     id: (sourceId.slice(0, ORIGIN_LENGTH) + hash.digest('hex')).slice(0, sourceId.length),
     createdMs: Math.floor(nowMs),
     salt: salt.toString('base64'),
     hashes: hashes.toString('base64'),
-    topics: topics.map(({ origins, ...range }, index) => ({
-      id: uuidToString(mirrors[index]!.id),
-      name: mirrors[index]!.name,
-      ...rangeOf(range),
-      ...(origins && { origins: origins.map((one) => ({ id: one.id, name: one.name, ...rangeOf(one) })) }),
-    })),
+    topics: targets.map(({ id, name, sourceTopicId }, index) => {
+      if (sourceTopicId === null) return { id, name, endOffsets: [] }
+      const { endOffsets, partitions } = topics[index]!
+      return {
+        id,
+        name,
+        endOffsets,
+        ...(partitions && { offsets: partitions.map(({ offsets }) => offsets) }),
+      }
+    }),
   }
   return isKeyErasure(erasure) ? erasure : null
-}
-
-function rangeOf({ endOffsets, coversAll, partitions }: Omit<DescribeLinkErasureResponseTopic, 'origins'>) {
-  return {
-    endOffsets,
-    ...(coversAll && { coversAll }),
-    ...(partitions && { offsets: partitions.map(({ offsets }) => offsets) }),
-  }
 }
 
 /** Returns an error if the link cannot read the erasure requests of a Millrace source. */
@@ -262,8 +299,7 @@ export async function checkErasureAccess(
 }
 
 /**
- * Starts each copied request whose records the mirrors have. It first lowers the end offsets of the partitions that will
- * get no more records from the source, so a request never covers a record that is written after a promotion. Call it
+ * Starts each copied request whose records the mirrors have. It first adapts the ranges to the local logs. Call it
  * from a task of `LinkSync.changes`, and before a sealed topic becomes writable.
  * @param known the status of the topics that are being sealed, if the caller acts on it
  * @throws LinkError
@@ -282,17 +318,24 @@ export async function startDeferredErasures(
     let isWaiting = false
     const topics = erasure.topics.map((entry) => {
       const topic = image.topicsById.get(uuidFromString(entry.id)!)
-      if (topic === undefined) return entry
+      // No record can follow, so the copy covers what a local request for a deleted topic does.
+      if (topic === undefined) return { ...entry, coversAll: true }
       const isMirroring = mirrorOf(topic.configs)?.phase === 'mirroring'
-      const endOffsets = entry.endOffsets.map((end, index) => {
+      const length = Math.max(entry.endOffsets.length, topic.partitions.length)
+      const endOffsets = Array.from({ length }, (_, index) => {
+        const end = entry.endOffsets[index] ?? 0
         const status = byPartition.get(`${topic.name} ${index}`)
         // The topic is writable, and has its final offsets already, or the link has not added the partition yet.
         if (status === undefined) {
           isWaiting ||= isMirroring && end > 0
           return isMirroring || index < topic.partitions.length ? end : 0
         }
-        if (status.state === 'sealed' || isStoppedForGood(status)) return Math.min(end, status.endOffset!)
-        isWaiting ||= (status.endOffset ?? 0) < end
+        // The request must never cover a record that is written after a promotion.
+        if (status.state === 'sealed') return Math.min(end, status.endOffset!)
+        // The log can have a history that the source has lost, whose offsets say nothing about the request.
+        if (isStoppedForGood(status)) return status.endOffset!
+        const localEnd = status.endOffset ?? 0
+        isWaiting ||= localEnd < end || (localEnd > end && status.state !== 'mirroring')
         return end
       })
       if (isSameJson(endOffsets, entry.endOffsets)) return entry
@@ -305,7 +348,7 @@ export async function startDeferredErasures(
 
 function configsOf(context: LinkContext, link: Link, erasure: Erasure) {
   const disks = disksOf(context.metadata.image)
-  return new Map(erasureConfigs({ ...bareErasure(erasure), disks, link: link.name }, OWNER))
+  return new Map(erasureConfigs({ ...bareErasure(erasure), disks, link: link.name }, LINKS_OWNER))
 }
 
 function store(

@@ -1,0 +1,124 @@
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { LinkQueries, mirrorReportsOf } from '../../../src/broker/erasure/link-queries.ts'
+import { erasuresOf } from '../../../src/broker/erasure/stored-erasure.ts'
+import { alterConfigs } from '../../../src/kafka-client/admin/config-admin.ts'
+import { deleteTopic } from '../../../src/kafka-client/admin/topic-admin.ts'
+import { runCli } from '../../support/clients/run-cli.ts'
+import { FaultyStore } from '../../support/fakes/faulty-store.ts'
+import { TIERED } from '../../support/fixtures/archive-fixture.ts'
+import { objectsWithMarker } from '../../support/fixtures/erasure.ts'
+import { eventually, LinkedCluster } from '../../support/fixtures/linked-cluster.ts'
+import { batchesOf } from '../../support/fixtures/mirror-control.ts'
+
+/* A link reports a request as done only if its cluster has none of the records. Each value is its producer's address. */
+
+const partsOf = ({ api }: LinkedCluster) => api.brokers[0]!.broker.mirrors.dependencies
+
+async function cli({ api }: LinkedCluster, line: string): Promise<number> {
+  const { port, httpUrl } = api.brokers[0]!
+  return (await runCli(port, `${line} --http ${httpUrl}`)).exitCode
+}
+
+/** Erases the key of all records, and resolves to a function that returns the link's report. */
+async function erase(source: LinkedCluster): Promise<() => string | undefined> {
+  const request = { keys: ['k'], confirm: true }
+  const { id } = (await source.api.call<{ id: string }>('POST', '/v1/erasures', request)).body
+  return () => mirrorReportsOf(partsOf(source).metadata.image, id)[0]?.state
+}
+
+const untilDone = (report: () => string | undefined) => eventually(async () => expect(report()).toBe('done'))
+
+async function hasRecordsOf(cluster: LinkedCluster, writer: LinkedCluster): Promise<boolean> {
+  const batches = await batchesOf(partsOf(cluster).registry.get('orders', 0)!.log)
+  return Buffer.concat(batches).includes(writer.address)
+}
+
+it.each(['copied again', 'gone at the source'])(
+  'erases the archived objects of a deleted mirror whose topic is %s',
+  async (fate) => {
+    const store = new FaultyStore()
+    const settings = { 'remote.storage.url': '/archive', 'log.retention.check.interval.ms': '50' }
+    const [a, b] = await Promise.all([
+      LinkedCluster.start(),
+      LinkedCluster.start({ settings, dependencies: { archiveStore: store } }),
+    ])
+    await a.create('orders', 1)
+    await b.mirror(a)
+    await alterConfigs(b.kafka, { kind: 'topic', name: 'orders' }, new Map(Object.entries(TIERED)))
+    await eventually(async () => expect(await objectsWithMarker(store, a.address)).toBe(1))
+    await b.link('pause l')
+    await deleteTopic(b.kafka, 'orders')
+    const report = await erase(a)
+    if (fate === 'gone at the source') await deleteTopic(a.kafka, 'orders')
+    await b.link('resume l')
+    await untilDone(report)
+    expect(await objectsWithMarker(store, a.address)).toBe(0)
+  },
+)
+
+it.each(['promoted', 'deleted at the source'])(
+  'reports no request as done while a mirror is %s',
+  async (fate) => {
+    const [a, b] = await Promise.all([LinkedCluster.start(), LinkedCluster.start()])
+    for (const name of ['orders', 'payments']) await a.create(name, 1)
+    await b.mirror(a)
+    if (fate === 'promoted') await b.link('failover l --topics orders')
+    else await deleteTopic(a.kafka, 'orders')
+    const report = await erase(a)
+    for (const cluster of [a, b])
+      await eventually(async () =>
+        expect(erasuresOf(partsOf(cluster).metadata.image)).toMatchObject([
+          { completion: expect.any(Object) },
+        ]),
+      )
+    await eventually(async () => expect(erasuresOf(partsOf(b).metadata.image, true)).toEqual([]))
+    await b.expectProblem('orders', /reports none as done/)
+    await b.nextRound()
+    expect([report(), await hasRecordsOf(b, a)]).toEqual(['pending', true])
+    await deleteTopic(b.kafka, 'orders')
+    await untilDone(report)
+  },
+)
+
+it("erases the records of a stopped mirror beyond the source's end offsets", async () => {
+  const [a, b] = await Promise.all([LinkedCluster.start(), LinkedCluster.start()])
+  await a.create('orders', 5)
+  await b.mirror(a)
+  await b.link('pause l')
+  for (const count of [3, 1]) await a.produce('orders', count)
+  const topics = [{ name: 'orders', partitions: [{ partitionIndex: 0, offset: 8 }] }]
+  await a.kafka.sendToAny('DeleteRecords', { timeoutMs: 5_000, topics })
+  await b.link('resume l')
+  await b.expectStatus({ state: 'stopped' })
+  // The source reports the end that it would have after a rollback of its disks.
+  const { describe } = LinkQueries.prototype
+  const spy = vi.spyOn(LinkQueries.prototype, 'describe').mockImplementation(function (
+    this: LinkQueries,
+    ...args
+  ) {
+    return { ...describe.apply(this, args), topics: [{ endOffsets: [2], partitions: null }] }
+  })
+  onTestFinished(() => spy.mockRestore())
+  await untilDone(await erase(a))
+  expect(await hasRecordsOf(b, a)).toBe(false)
+})
+
+it("applies the source's requests during a failback, and rejects its own", async () => {
+  const [a, b] = await Promise.all([LinkedCluster.start(), LinkedCluster.start()])
+  await a.create('orders', 1)
+  await b.mirror(a)
+  expect(await cli(a, 'cluster fence --reason switch')).toBe(0)
+  expect(await b.link('promote l --quiet-period 0s')).toMatchObject({ exitCode: 0 })
+  await b.link('delete l')
+  const report = await erase(b)
+  await b.produce('orders')
+  expect(await cli(a, 'cluster fence --reason failback --allow-links')).toBe(0)
+  await a.mirror(b, '--topics orders --attach')
+  await untilDone(report)
+  expect([await hasRecordsOf(a, a), await hasRecordsOf(a, b)]).toEqual([false, true])
+  const erasures = await a.api.brokers[0]!.broker.erasures.load()
+  const own = await erasures.prepare([partsOf(a).metadata.image.topics.get('orders')!], [Buffer.from('k')])
+  await expect(erasures.submit(own, 'User:test')).rejects.toThrow(/fenced/)
+  expect(await cli(b, 'cluster fence --reason switch')).toBe(0)
+  expect(await a.link('promote l --quiet-period 0s')).toMatchObject({ exitCode: 0 })
+})
