@@ -71,7 +71,7 @@ export class SyntheticBucket {
     const batch = encodeBatch({ baseOffset, records: [{ timestamp, key: null, value: Buffer.from('x') }] })
     const encoder = new ObjectEncoder()
     encoder.add({ batches: [batch], aborted: [], endOffset: baseOffset + 1, maxTimestamp: timestamp })
-    return Buffer.concat(encoder.finish(key, 0, timestamp))
+    return Buffer.concat(encoder.finish(key, 0, timestamp, 0))
   }
 
   #list(prefix: string, from: number): string {

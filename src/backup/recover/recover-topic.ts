@@ -1,6 +1,5 @@
 import { sumBy } from '../../base/collections.ts'
 import { messageOf } from '../../base/errors.ts'
-import { precedes } from '../../broker/archive/archive-object.ts'
 import type { ArchiveStore } from '../../broker/archive/archive-store.ts'
 import type { TopicSpecification } from '../../kafka-client/admin/topic-specification.ts'
 import { ignoreClientError, isKafkaError } from '../../kafka-client/client-error.ts'
@@ -9,9 +8,8 @@ import { decodeFetched } from '../../kafka-client/consume/fetched-records.ts'
 import { estimateRecordBytes } from '../../kafka-client/produce/producer-batch.ts'
 import { TransactionalProducer } from '../../kafka-client/produce/transactional-producer.ts'
 import type { ConsumedRecord } from '../../kafka-client/record.ts'
-import type { Erasure } from '../../model/broker/erasure.ts'
 import { loadCompression } from '../../protocol/compression.ts'
-import { batchBaseOffset, batchMaxTimestamp } from '../../protocol/record-batch.ts'
+import { batchBaseOffset } from '../../protocol/record-batch.ts'
 import type { ErasedRecords } from '../../storage/compaction/compaction-filter.ts'
 import { eraseBatches } from '../../storage/erasure/erase-records.ts'
 import type { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
@@ -29,7 +27,7 @@ import {
 } from './recovery-target.ts'
 import { type ScannedPartition, scanHistory } from './scan-history.ts'
 import { type OtherTopic, type SelectedBackups, selectBackups } from './select-backups.ts'
-import type { GapReason, HistoryItem, OffsetRange } from './source-reader.ts'
+import type { GapReason, OffsetRange } from './source-reader.ts'
 import { TopicHistory } from './topic-history.ts'
 
 /** One transaction is written while the next is read, so twice this much is in memory. */
@@ -242,23 +240,12 @@ class Recovery {
     const totalCount = remainingCount()
     // Consecutive batches of a partition mostly have the same source.
     const latest: { builtMs: number | null; erased: ErasedRecords | null }[] = []
-    const erasedIn = ({
-      partition,
-      batch,
-      discarded,
-      builtMs = null,
-    }: Extract<HistoryItem, { batch: Buffer }>) => {
-      const recordsOf = (discardedFrom?: (erasure: Erasure) => number) =>
-        filter.recordsOf(plan.topicId, partition, undefined, discardedFrom, builtMs)
-      // A request must keep the records with its keys that were written after it.
-      if (discarded)
-        return recordsOf((erasure) =>
-          discarded.sinceMs <= erasure.createdMs &&
-          precedes({ timestampMs: batchMaxTimestamp(batch, 0), builtMs }, erasure)
-            ? discarded.offset
-            : Number.POSITIVE_INFINITY,
-        )
-      if (latest[partition]?.builtMs !== builtMs) latest[partition] = { builtMs, erased: recordsOf() }
+    const erasedIn = ({ partition, builtMs = null }: { partition: number; builtMs?: number | null }) => {
+      if (latest[partition]?.builtMs !== builtMs)
+        latest[partition] = {
+          builtMs,
+          erased: filter.recordsOf(plan.topicId, partition, undefined, undefined, builtMs),
+        }
       return latest[partition]!.erased
     }
     const committed = cursors.map(({ offset }) => offset)

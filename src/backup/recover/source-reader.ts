@@ -1,7 +1,6 @@
 import { groupBy } from '../../base/collections.ts'
 import { readLatestBlock } from '../../broker/archive/archive-object.ts'
 import type { ArchiveStore } from '../../broker/archive/archive-store.ts'
-import type { DiscardedMark } from '../../broker/archive/folder-index.ts'
 import type { PartitionIndex } from '../../broker/archive/partition-index.ts'
 import { AbortedTransactionFilter } from '../../protocol/aborted-transaction-filter.ts'
 import { batchBaseOffset, batchNextOffset } from '../../protocol/record-batch.ts'
@@ -50,10 +49,8 @@ export type HistoryItem = OffsetRange & { readonly partition: number } & (
         readonly batch: Buffer
         /** Whether consumers see the batch. Only the archive knows that, so it is null for a backup. */
         readonly isVisible: boolean | null
-        /** The mark of an archived batch's folder, if it has one. */
-        readonly discarded?: DiscardedMark | null
         /** See `ObjectHeader.builtMs`. */
-        readonly builtMs?: number | null
+        readonly builtMs?: number
       }
     | { readonly batch: null; readonly reason: GapReason }
   )
@@ -182,13 +179,11 @@ async function* readObjects(
       if (blockEnd <= cursor.offset) continue
       const block = await readLatestBlock(index.store, header, blockIndex)
       const filter = new AbortedTransactionFilter(block.abortedBetween(blockEntry.firstOffset, blockEnd))
-      const discarded = index.discardedMarkOf(header.key)
       for (const position of block.positions.keys()) {
         const batch = block.slice(position, position + 1)
         const isVisible = filter.accepts(batch, 0)
         const range = advance(cursor, Math.min(blockEnd, batchNextOffset(batch, 0)))
-        if (range !== null)
-          yield { ...range, partition, batch, isVisible, discarded, builtMs: header.builtMs }
+        if (range !== null) yield { ...range, partition, batch, isVisible, builtMs: header.builtMs }
       }
       advance(cursor, blockEnd)
       if (cursor.offset >= cursor.end) return

@@ -20,7 +20,7 @@ import {
 } from './archive-state.ts'
 import type { ArchiveStore } from './archive-store.ts'
 import { removeObsoleteErasures } from './archived-erasures.ts'
-import { endOffsetOf, parseDiscardedKey, parseObjectKey, SEAL } from './folder-index.ts'
+import { endOffsetOf, parseObjectKey, SEAL } from './folder-index.ts'
 
 const CONCURRENT_DELETIONS = 8
 
@@ -122,8 +122,6 @@ async function removeObjects(store: ArchiveStore, { path }: ArchiveFolder, offse
     let isPastOffset = false
     for (const { key, byteLength } of page) {
       const firstOffset = parseObjectKey(path, key)?.firstOffset
-      if (offset === EVERYTHING && parseDiscardedKey(path, key) !== null)
-        expired.push({ key, firstOffset: 0 })
       if (firstOffset === undefined) continue
       isPastOffset = firstOffset > offset
       if (isPastOffset) break

@@ -22,7 +22,7 @@ import { isStoreError, type ObjectStore, StoreError } from '../../storage/object
  *
  *     object   header (HEADER_BYTES, padded with zeros), then the blocks
  *     header   crc int32 · version int32 · lastEpoch int32 · blockCount int32 · timestampMs int64 · block entries
- *              · builtMs int64, after the space for BLOCKS_MAX entries; 0 if unknown · topicLength uint8 · topic
+ *              · builtMs int64, after the space for BLOCKS_MAX entries · topicLength uint8 · topic
  *     entry    endOffset int64 · maxTimestamp int64 · batchBytes int32 · byteLength int32 · crc int32
  *     block    batches, then the aborted transactions that overlap them, as in a `.txnindex` file
  *
@@ -58,7 +58,7 @@ export interface BlockEntry {
   readonly byteLength: number
   readonly crc: number
   /** See `ObjectHeader.builtMs`. */
-  readonly builtMs: number | null
+  readonly builtMs: number
 }
 
 export interface ObjectHeader {
@@ -72,24 +72,17 @@ export interface ObjectHeader {
   readonly timestampMs: number
   /**
    * When the records were read from the log, but at least the `startedMs` of each erasure request that the cluster then had for
-   * the topic. A request with a later start was thus stored after these records, even if a clock is wrong. Null if unknown.
+   * the topic. A request with a later start was thus stored after these records, even if a clock is wrong.
    */
-  readonly builtMs: number | null
+  readonly builtMs: number
   readonly byteLength: number
   readonly blocks: readonly BlockEntry[]
 }
 
-/** The fields of a header that show which erasure requests an object precedes. */
-export type ObjectAge = Pick<ObjectHeader, 'timestampMs' | 'builtMs'>
-
-/**
- * Returns whether all records of an object were written before an erasure request. Producers choose the timestamps, so
- * those decide only if the build time is unknown.
- */
-export function precedes({ timestampMs, builtMs }: ObjectAge, erasure: Erasure): boolean {
-  if (builtMs !== null && erasure.kind === 'keys' && erasure.startedMs !== undefined)
-    return builtMs < erasure.startedMs
-  return (builtMs ?? timestampMs) <= erasure.createdMs
+/** Returns whether an object was built before an erasure request. Without `startedMs`, that depends on the clocks. */
+export function precedes(builtMs: number, erasure: Erasure): boolean {
+  const startedMs = erasure.kind === 'keys' ? erasure.startedMs : undefined
+  return startedMs === undefined ? builtMs <= erasure.createdMs : builtMs < startedMs
 }
 
 /** The content of a block that is about to be written. */
@@ -128,19 +121,13 @@ export class ObjectEncoder {
   }
 
   /** Returns the parts of the object. */
-  finish(
-    key: string,
-    lastEpoch: number,
-    timestampMs: number,
-    builtMs: number | null = null,
-    topic = '',
-  ): Buffer[] {
+  finish(key: string, lastEpoch: number, timestampMs: number, builtMs: number, topic = ''): Buffer[] {
     const header = this.#header
     writeInt32(header, 4, VERSION)
     writeInt32(header, 8, lastEpoch)
     writeInt32(header, 12, this.#blockCount)
     writeInt64(header, 16, timestampMs)
-    writeInt64(header, BUILT_POSITION, builtMs ?? 0)
+    writeInt64(header, BUILT_POSITION, builtMs)
     header[TOPIC_POSITION] = header.write(topic, TOPIC_POSITION + 1, 'latin1')
     writeInt32(header, 0, headerCrc(key, header))
     return this.#parts
@@ -215,7 +202,7 @@ export function decodeHeader(
   const [blockCount, timestampMs] = [readInt32(bytes, 12), readInt64(bytes, 16)]
   let isValid =
     blockCount > 0 && blockCount <= BLOCKS_MAX && Number.isSafeInteger(timestampMs) && timestampMs >= 0
-  const builtMs = readInt64(bytes, BUILT_POSITION) || null
+  const builtMs = readInt64(bytes, BUILT_POSITION)
   const blocks: BlockEntry[] = []
   let [offset, position] = [firstOffset, HEADER_BYTES]
   for (let at = ENTRIES_POSITION; isValid && blocks.length < blockCount; at += ENTRY_BYTES) {

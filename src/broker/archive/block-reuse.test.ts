@@ -15,7 +15,7 @@ it.each([null, Buffer.alloc(32)])('downloads blocks into the memory of evicted o
   })
   const encoder = new ObjectEncoder()
   encoder.add({ batches: [batch], aborted: [], endOffset: 1, maxTimestamp: 1 })
-  await store.putIfAbsent('c/1', encoder.finish('c/1', 0, 1))
+  await store.putIfAbsent('c/1', encoder.finish('c/1', 0, 1, 1))
   const [stored] = (await readHeader(store, { key: 'c/1', firstOffset: 0 })).blocks
   const cache = new BlockCache(
     store,

@@ -56,15 +56,8 @@ export async function buildObject(
   const { list } = log.batches.segments
   if (timestampMs < 0) timestampMs = Math.floor(list[segmentIndexOf(list, offset - 1)]!.createdMs)
   const lastEpoch = log.marks.termAt(offset - 1)
-  const startedMs = await erasures.latestStartOf(key)
-  const builtMs = startedMs === null ? null : Math.max(startedMs, Math.floor(environment.wallMs()))
-  return encoder.finish(
-    key,
-    lastEpoch,
-    Math.min(timestampMs, Number.MAX_SAFE_INTEGER),
-    builtMs,
-    partition.topic,
-  )
+  const builtMs = Math.max(await erasures.latestStartOf(key), Math.floor(environment.wallMs()))
+  return encoder.finish(key, lastEpoch, Math.min(timestampMs, Number.MAX_SAFE_INTEGER), builtMs, partition.topic)
 }
 
 async function readLocalBlock(

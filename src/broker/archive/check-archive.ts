@@ -5,19 +5,18 @@ import { erasuresOf, type StoredErasure } from '../erasure/stored-erasure.ts'
 import type { MetadataImage, TopicImage } from '../metadata/metadata-image.ts'
 import type { ArchiveContext } from './archive-context.ts'
 import { identifyArchive } from './archive-identity.ts'
-import { type ObjectAge, precedes, readLatestBlock } from './archive-object.ts'
+import { type ObjectHeader, precedes, readLatestBlock } from './archive-object.ts'
 import {
   type ArchiveFolder,
   type ArchiveMetadata,
   archiveStateNames,
   archiveStateOf,
-  archiveStatesOf,
   tieredPartitionsOf,
   writerOf,
 } from './archive-state.ts'
 import { ADOPTER_NAME, type ArchiveStore, IDENTITY_KEY } from './archive-store.ts'
 import { eraseObject, lineageObjects } from './erase-object.ts'
-import { type DiscardedMark, FolderIndex, parseDiscardedKey, parseObjectKey } from './folder-index.ts'
+import { parseObjectKey } from './folder-index.ts'
 import { PartitionIndex } from './partition-index.ts'
 
 /** Blocks are downloaded one at a time, so that a check holds one in memory. */
@@ -150,24 +149,18 @@ export async function* findErasedRecords(
   if (completed.length === 0) return
   const names = new Map(completed.flatMap(({ topics }) => topics.map(({ id, name }) => [id, name] as const)))
   const filter = new ErasureFilter(completed)
-  const leaderless = leaderlessFoldersOf(context.metadata.image)
-  const marks = new Map<string, DiscardedMark | null>()
   for await (const object of lineageObjects(context, new Set(names.keys()))) {
-    const { key, path, topicId, partition, firstOffset: startOffset, discardedFrom } = object
-    if (leaderless.has(path) && !marks.has(path))
-      marks.set(path, (await FolderIndex.load(context.store, leaderless.get(path)!)).discarded)
-    const { offset, sinceMs } = marks.get(path) ?? { offset: discardedFrom, sinceMs: 0 }
+    const { key, topicId, partition, firstOffset: startOffset, discardedFrom } = object
     // A history that was discarded after a request can have later records with its keys.
-    const recordsOf = (age: ObjectAge) =>
+    const recordsOf = ({ builtMs }: Pick<ObjectHeader, 'builtMs'>) =>
       filter.recordsOf(
         topicId,
         partition,
         undefined,
-        (erasure) =>
-          sinceMs <= erasure.createdMs && precedes(age, erasure) ? offset : Number.POSITIVE_INFINITY,
-        age.builtMs,
+        (erasure) => (precedes(builtMs, erasure) ? discardedFrom : null),
+        builtMs,
       )
-    if (startOffset >= (recordsOf({ timestampMs: 0, builtMs: 0 })?.endOffset ?? 0)) continue
+    if (startOffset >= (recordsOf({ builtMs: 0 })?.endOffset ?? 0)) continue
     const place = { topic: names.get(topicId)!, partition, startOffset }
     try {
       const { hadErasedRecords, endOffset } = await eraseObject(context, object, {
@@ -186,20 +179,6 @@ export async function* findErasedRecords(
   }
   // A directory that was unmounted meanwhile has listed nothing.
   await identifyArchive(context)
-}
-
-/**
- * Returns the open folders of the topics that are deleted or no longer tiered, by path. No leader ends them after a rollback,
- * so only their marks show which records a pass has erased beyond its end offsets.
- */
-function leaderlessFoldersOf(metadata: ArchiveMetadata): Map<string, ArchiveFolder> {
-  const liveNames = new Set(Array.from(tieredPartitionsOf(metadata), ({ name }) => name))
-  const folders = new Map<string, ArchiveFolder>()
-  for (const { name, state } of archiveStatesOf(metadata)) {
-    const last = state.folders.at(-1)
-    if (last?.endOffset === null && !liveNames.has(name)) folders.set(last.path, last)
-  }
-  return folders
 }
 
 /**
@@ -224,8 +203,7 @@ export async function* findUnaccountedObjects(
     const [writer, path] = [key.split('/', 1)[0]!, key.slice(0, key.lastIndexOf('/') + 1)]
     if (OWN_OBJECT.test(key)) return null
     if (path !== '' && !writers.has(writer)) return `${writer}/`
-    if ((parseObjectKey(path, key) ?? parseDiscardedKey(path, key)) === null || path.split('/').length !== 5)
-      return key
+    if (parseObjectKey(path, key) === null || path.split('/').length !== 5) return key
     return paths.has(path) ? null : path
   }
   addFolders(await currentMetadata())

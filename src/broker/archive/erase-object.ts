@@ -11,7 +11,7 @@ import {
   readHeader,
 } from './archive-object.ts'
 import { archiveStatesOf } from './archive-state.ts'
-import { discardedKey, parseObjectKey, partitionOfKey, SEAL } from './folder-index.ts'
+import { parseObjectKey, partitionOfKey, SEAL } from './folder-index.ts'
 
 /** An object with records of this cluster, or of a cluster from which it was restored. */
 interface LineageObject extends ObjectLocation {
@@ -23,9 +23,10 @@ interface LineageObject extends ObjectLocation {
   readonly isListed: boolean
   /**
    * The offset from which the cluster does not use the records of the object's folder. They can belong to a history that
-   * a restore or a rollback has discarded, so their offsets cannot be compared with those of an erasure request.
+   * a restore or a rollback has discarded, so their offsets cannot be compared with those of an erasure request. Null if
+   * the folder has no such end.
    */
-  readonly discardedFrom: number
+  readonly discardedFrom: number | null
 }
 
 /**
@@ -63,26 +64,10 @@ export async function* lineageObjects(
         yield {
           ...object,
           isListed,
-          discardedFrom: isListed ? (endOffsets.get(path) ?? Number.POSITIVE_INFINITY) : 0,
+          discardedFrom: isListed ? (endOffsets.get(path) ?? null) : 0,
         }
       }
     }
-}
-
-/**
- * Stores in a folder that its records from `offset` on belong to a history that was discarded before `requests`. A topic recovery from a backup
- * before the rollback cannot know that otherwise, and would take those in an object that was put back for new records.
- * @throws StoreError
- */
-export async function markDiscarded(
-  { store, metadata }: ArchiveContext,
-  path: string,
-  offset: number,
-  requests: readonly { readonly createdMs: number }[],
-): Promise<void> {
-  const sinceMs = Math.floor(Math.min(...requests.map(({ createdMs }) => createdMs)))
-  if ((await store.ownerOf(partitionOfKey(path).writer)) === metadata.image.clusterId)
-    await store.putIfAbsent(discardedKey(path, { offset, sinceMs }), [SEAL])
 }
 
 interface EraseOptions {

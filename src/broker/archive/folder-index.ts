@@ -16,25 +16,6 @@ const OVERLAPS_MAX = 4
 /** The content of an object that only occupies a name, so that a late upload fails. No object with records is that short. */
 export const SEAL = Buffer.from('sealed\n')
 
-/** For the erasure requests from `sinceMs` on, a folder has a discarded history from `offset` on. See `markDiscarded`. */
-export interface DiscardedMark {
-  readonly offset: number
-  readonly sinceMs: number
-}
-
-const DISCARDED_NAME = /^discarded-from\.(\d{1,15})\.(\d{1,15})$/
-
-/** Returns the key of the `SEAL` that stores a mark in a folder. */
-export function discardedKey(path: string, { offset, sinceMs }: DiscardedMark): string {
-  return `${path}discarded-from.${offset}.${sinceMs}`
-}
-
-/** Returns the mark in the name of a folder's object, or null for any other object. */
-export function parseDiscardedKey(path: string, key: string): DiscardedMark | null {
-  const [, offset, sinceMs] = DISCARDED_NAME.exec(key.slice(path.length))?.map(Number) ?? []
-  return offset === undefined ? null : { offset, sinceMs: sinceMs! }
-}
-
 /** An object as the listing of its folder describes it. */
 export interface ArchivedObject extends ObjectLocation {
   /** The first offset of the next object. The header has a lower end offset if objects are missing. */
@@ -74,8 +55,6 @@ export class FolderIndex {
   lastEpoch: number | null = null
   /** Whether the last object is corrupt, so that its end is unknown. The index then omits it. */
   isBroken = false
-  /** The lowest offset and time of the folder's marks. Only the listing of an open folder reaches them. */
-  discarded: DiscardedMark | null = null
   /** The keys that hold a `SEAL`. The index omits them. */
   readonly sealedKeys = new Set<string>()
   /** These two hold the name of each object, and then the name of the next one. */
@@ -128,10 +107,7 @@ export class FolderIndex {
     for await (const page of store.scan(this.path))
       for (const { key, byteLength } of page) {
         const name = parseObjectKey(this.path, key)
-        if (name === null) {
-          this.#addMark(parseDiscardedKey(this.path, key))
-          continue
-        }
+        if (name === null) continue
         if (name.firstOffset >= endOffset) return
         if (byteLength === SEAL.length) {
           this.sealedKeys.add(key)
@@ -182,12 +158,6 @@ export class FolderIndex {
         list.splice(longest.index + 1, index - longest.index)
       index = longest.index
     }
-  }
-
-  #addMark(mark: DiscardedMark | null): void {
-    if (mark === null) return
-    const { offset, sinceMs } = this.discarded ?? mark
-    this.discarded = { offset: Math.min(offset, mark.offset), sinceMs: Math.min(sinceMs, mark.sinceMs) }
   }
 
   #addName(firstOffset: number, previousTimestampMs: number): void {

@@ -1,7 +1,6 @@
 import type { ErasedRecords } from '../../storage/compaction/compaction-filter.ts'
 import { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
-import { erasuresOf } from '../erasure/stored-erasure.ts'
-import { ERASURES } from '../metadata/erasure-entry.ts'
+import { erasuresOf, validErasuresOf } from '../erasure/stored-erasure.ts'
 import { isErasureChange } from '../metadata/erasures.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { partitionOfKey } from './folder-index.ts'
@@ -11,8 +10,6 @@ interface Requests {
   readonly ids: ReadonlySet<string>
   /** The `versionOf` each topic that a request covers, by topic ID. */
   readonly versions: ReadonlyMap<string, number>
-  /** The largest `startedMs` of each topic's requests, by topic ID. */
-  readonly starts: ReadonlyMap<string, number>
   /** It can need megabytes, so it is built only when a covered topic is read. */
   readonly filter: () => ErasureFilter
 }
@@ -45,12 +42,18 @@ export class KeptErasures {
 
   /**
    * Resolves to the largest `startedMs` of the requests for an object's topic that were stored before this call, or to 0 if
-   * there are none. It is null if the controller is unavailable or a request is invalid, so that uploads continue.
+   * there are none. An invalid request is applied nowhere, so it does not stop uploads.
+   * @throws Error if the controller is unavailable
    */
-  async latestStartOf(key: string): Promise<number | null> {
+  async latestStartOf(key: string): Promise<number> {
     const { barrier, image } = this.#metadata
-    if (!(await barrier.pass()) || ERASURES.invalidNames(image).length > 0) return null
-    return this.#current().starts.get(partitionOfKey(key).topicId) ?? 0
+    if (!(await barrier.pass())) throw new Error('the controller is unavailable')
+    const { topicId } = partitionOfKey(key)
+    let latestMs = 0
+    for (const erasure of validErasuresOf(image))
+      if (erasure.kind === 'keys' && erasure.topics.some(({ id }) => id === topicId))
+        latestMs = Math.max(latestMs, erasure.startedMs ?? 0)
+    return latestMs
   }
 
   /**
@@ -78,17 +81,8 @@ export class KeptErasures {
       for (const topic of topics)
         if (!previous?.ids.has(id)) versions.set(topic.id, version)
         else if (!versions.has(topic.id)) versions.set(topic.id, previous.versions.get(topic.id) ?? version)
-    const starts = new Map<string, number>()
-    for (const { startedMs = 0, topics } of erasures)
-      for (const { id } of topics) starts.set(id, Math.max(startedMs, starts.get(id) ?? 0))
     let filter: ErasureFilter | undefined
-    this.#requests = {
-      version,
-      ids,
-      versions,
-      starts,
-      filter: () => (filter ??= new ErasureFilter(erasures)),
-    }
+    this.#requests = { version, ids, versions, filter: () => (filter ??= new ErasureFilter(erasures)) }
     return this.#requests
   }
 }

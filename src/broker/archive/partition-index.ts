@@ -9,7 +9,7 @@ import {
 } from './archive-object.ts'
 import { type ArchiveState, readableFolders } from './archive-state.ts'
 import type { ArchiveStore } from './archive-store.ts'
-import { type ArchivedObject, type DiscardedMark, FolderIndex } from './folder-index.ts'
+import { type ArchivedObject, FolderIndex } from './folder-index.ts'
 
 /** Limits the duration of one retention check. The next one continues. */
 const CONFIRMED_AGES_MAX = 1_000
@@ -98,11 +98,6 @@ export class PartitionIndex {
     const part = this.#partAt(offset)
     const object = part?.objects.objectAt(offset)
     return object ? { ...object, endOffset: Math.min(object.endOffset, part!.endOffset) } : null
-  }
-
-  /** Returns the mark of the folder that has an object, or null. */
-  discardedMarkOf(key: string): DiscardedMark | null {
-    return this.#parts.find(({ objects }) => key.startsWith(objects.path))?.objects.discarded ?? null
   }
 
   #partAt(offset: number): Part | undefined {

@@ -3,7 +3,7 @@ import type { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
 import { isStoreError, nullIfObjectMissing } from '../../storage/objects/object-store.ts'
 import type { ArchiveContext } from '../archive/archive-context.ts'
 import { identifyArchive } from '../archive/archive-identity.ts'
-import { type ObjectAge, precedes, readHeader } from '../archive/archive-object.ts'
+import { type ObjectHeader, precedes, readHeader } from '../archive/archive-object.ts'
 import {
   type ArchiveFolder,
   type ArchiveState,
@@ -12,7 +12,7 @@ import {
   writerOf,
 } from '../archive/archive-state.ts'
 import { archiveErasure } from '../archive/archived-erasures.ts'
-import { eraseObject, lineageObjects, markDiscarded } from '../archive/erase-object.ts'
+import { eraseObject, lineageObjects } from '../archive/erase-object.ts'
 import { FolderIndex, objectKey, parseObjectKey, SEAL } from '../archive/folder-index.ts'
 import { type ErasureMark, partitionOfState } from '../metadata/archive-entry.ts'
 import { UNLISTED_ERASED } from '../metadata/erasure-entry.ts'
@@ -111,20 +111,19 @@ export class StatePass {
     const partition = partitionOfState(this.#name)!
     const { id, index } = partition
     // Without a leader, nothing ends a folder after a rollback. Only its age then shows that an object precedes a request.
-    const recordsOf = (age: ObjectAge) =>
+    const recordsOf = ({ builtMs }: Pick<ObjectHeader, 'builtMs'>) =>
       filter.recordsOf(
         id,
         index,
         due,
         (erasure) => {
           if (folder.endOffset !== null) return folder.endOffset
-          return this.#live === null && precedes(age, erasure) ? 0 : Number.POSITIVE_INFINITY
+          return this.#live === null && precedes(builtMs, erasure) ? 0 : null
         },
-        age.builtMs,
+        builtMs,
       )
-    let unmarkedFrom = folder.endOffset ?? (this.#live === null ? 0 : Number.POSITIVE_INFINITY)
-    const endMin = Math.min(...due.map((erasure) => endOffsetOf(erasure, partition) ?? 0))
-    const coveredMax = recordsOf({ timestampMs: 0, builtMs: null })?.endOffset ?? 0
+    const coveredMax =
+      folder.endOffset === null && this.#live !== null ? this.#endOffset : Number.POSITIVE_INFINITY
     let coveredEnd = lastKey.startsWith(path) ? this.#position.endOffset : folder.startOffset
     // A DeleteRecords during an upload starts a second chain of names. Each chain can end with an abandoned upload.
     const chainStarts = [folder.startOffset, Math.max(folder.startOffset, this.#state.startOffset)].map(
@@ -148,10 +147,6 @@ export class StatePass {
         const erasing = eraseObject(archive, { key, firstOffset }, { recordsOf, throttle })
         const result = await erasing.catch(nullIfObjectMissing)
         if (result === null) continue
-        if (result.endOffset > Math.max(unmarkedFrom, endMin)) {
-          await markDiscarded(archive, path, unmarkedFrom, due)
-          unmarkedFrom = Number.POSITIVE_INFINITY
-        }
         coveredEnd = Math.max(coveredEnd, result.endOffset)
         // A pass that continues here finds only this object's chain, and those that start later.
         if ([...unseen].every((name) => chainStarts.includes(name)))
@@ -263,13 +258,8 @@ export async function* unlistedPass({ archive, due, filter, throttle }: PassCont
   // Any topic can have a discarded history whose objects are all missing now.
   for (const erasure of due) await archiveErasure(archive, erasure)
   const topicIds = new Set(due.flatMap(({ topics }) => topics.map(({ id }) => id)))
-  let markedPath = ''
   for await (const object of lineageObjects(archive, topicIds)) {
     if (object.isListed) continue
-    if (object.path !== markedPath) {
-      await markDiscarded(archive, object.path, 0, due)
-      markedPath = object.path
-    }
     const recordsOf = () =>
       filter.recordsOf(object.topicId, object.partition, due, () => object.discardedFrom)
     await eraseObject(archive, object, { recordsOf, throttle }).catch(nullIfObjectMissing)

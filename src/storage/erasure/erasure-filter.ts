@@ -50,14 +50,14 @@ export class ErasureFilter {
    * Returns the erased records of a partition, or null if it has none. `topicId` is in Kafka's text form.
    * @param only The requests to apply, from those of the constructor. Default: all.
    * @param discardedFrom Returns the offset from which the records belong to a history that was discarded before a
-   * request. The request covers those too, although they can lie beyond its end offset. Default: there are none.
+   * request. The request covers those too, although they can lie beyond its end offset. Null, the default, means none.
    * @param builtMs The `builtMs` of the archived object that has the records. A request that started later covers them all.
    */
   recordsOf(
     topicId: string,
     partition: number,
     only?: readonly Erasure[],
-    discardedFrom: (erasure: Erasure) => number = () => Number.POSITIVE_INFINITY,
+    discardedFrom: (erasure: Erasure) => number | null = () => null,
     builtMs: number | null = null,
   ): ErasedRecords | null {
     const ends = new Float64Array(this.#erasures.length)
@@ -69,13 +69,12 @@ export class ErasureFilter {
       if (only?.includes(erasure) === false) continue
       const end = coveredEndOffset(topic, partition) ?? 0
       const condition = conditionOf(topic, partition)
-      let from = Number.POSITIVE_INFINITY
+      const isBuiltBefore = erasure.kind === 'keys' && builtMs !== null && builtMs < (erasure.startedMs ?? 0)
       // A follow-up names single records, which exist only in its own history.
-      if (condition === undefined && erasure.kind === 'keys')
-        from = builtMs !== null && builtMs < (erasure.startedMs ?? 0) ? 0 : discardedFrom(erasure)
-      const hasDiscarded = Number.isFinite(from)
-      ends[request] = hasDiscarded ? Number.MAX_SAFE_INTEGER : end
-      conditions[request] = hasDiscarded ? ({ offset }) => offset < end || offset >= from : condition
+      const isWhole = condition === undefined && erasure.kind === 'keys'
+      const from = isWhole ? (isBuiltBefore ? 0 : discardedFrom(erasure)) : null
+      ends[request] = from === null ? end : Number.MAX_SAFE_INTEGER
+      conditions[request] = from === null ? condition : ({ offset }) => offset < end || offset >= from
       endOffset = Math.max(endOffset, ends[request])
       if (erasure.kind === 'services') keylessEnd = Math.max(keylessEnd, end)
     }

@@ -51,7 +51,7 @@ it.each([
     const key = (await store.recordKeys())[0]!.replace(/[^/]+$/, `${formatFileOffset(1)}.0`)
     const context = {
       environment: cluster.environment,
-      erasures: { latestStartOf: async () => null } as never,
+      erasures: { latestStartOf: async () => 0 } as never,
     }
     const late = await cluster.done(buildObject(partition, { key, firstOffset: 1 }, 2, context))
     await fixture.alter(TIERED)

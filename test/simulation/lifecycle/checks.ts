@@ -26,8 +26,7 @@ export class Auditor {
       const [, topicId, , , name] = key.split('/')
       const bytes = site.bucket.objects.get(key)
       const isUpload = operation === 'put' && name && bytes && !site.bucket.previousVersions.has(bytes)
-      // An erasure also marks the folders of a discarded history, which continue no backup.
-      if (!isUpload || name.startsWith('discarded-from')) return
+      if (!isUpload) return
       for (const topic of site.model.timeline.topics.values())
         if (topic.id === topicId) topic.wasArchived = true
     }

@@ -88,7 +88,11 @@ export class ErasurePlan<Topic> {
       const copies = this.#copies.get(id.slice(0, ORIGIN_LENGTH))
       // The copy was completed and then evicted. The source has none of the records, so no topic can get them again.
       if (reportState === 'done' && copies === undefined) continue
-      const request = getOrCreate(this.#requests, id, () => ({ topic, reportState, missing: new Set() }))
+      const request = getOrCreate(this.#requests, id, () => ({
+        topic,
+        reportState,
+        missing: new Set<Topic>(),
+      }))
       const copy = copies?.get(topicId) ?? 'missing'
       if (copy === 'missing') request.missing.add(topic)
       if (copy !== 'complete' || !isComplete) this.#unproven.add(id).add(originalId)
