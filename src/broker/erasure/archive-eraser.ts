@@ -12,7 +12,8 @@ import { ARCHIVE_STATES, partitionOfState } from '../metadata/archive-entry.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
 import { ARCHIVE_EPOCH_CONFIG, archiveEpochOf } from '../options/tiered-configs.ts'
 import type { Partition } from '../partition/partition.ts'
-import { markOf, type Pass, type PassContext, StatePass, unlistedPass } from './archive-passes.ts'
+import { type Pass, type PassContext, StatePass, unlistedPass } from './archive-passes.ts'
+import { markOf } from './archive-steps.ts'
 import { ErasureTurns, type Obstacle } from './erasure-turns.ts'
 import type { ErasureContext, ErasureRun, ErasureWorker, UnledCopy } from './erasure-worker.ts'
 import { endOffsetOf, erasureOf, type StoredErasure } from './stored-erasure.ts'
@@ -223,15 +224,16 @@ export class ArchiveEraser implements ErasureWorker {
     const epoch = partition?.config.archiveEpoch ?? null
     const isLive =
       !!partition && epoch !== null && item === archiveStateName(partition.topicId, epoch, partition.index)
-    const live = isLive
+    const newestEnd = isLive
       ? {
-          endOffset: await partition.archive!.confirmEndOffset(),
+          kind: 'live' as const,
+          offset: await partition.archive!.confirmEndOffset(),
           isUploading: !partition.config.isArchiveReadOnly,
         }
-      : null
+      : { kind: 'unknown' as const }
     const state = archiveStateOf(metadata.image, item)
     // The state can have changed meanwhile. The next turn then checks again which requests are due.
     const isDue = (erasure: StoredErasure) => this.#check(item, erasure) === 'due'
-    if (state !== null && work.due.every(isDue)) yield* new StatePass(context, item, state, live).run()
+    if (state !== null && work.due.every(isDue)) yield* new StatePass(context, item, state, newestEnd).run()
   }
 }

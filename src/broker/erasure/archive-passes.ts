@@ -1,4 +1,5 @@
 import { assert } from '../../base/assert.ts'
+import type { Erasure } from '../../model/broker/erasure.ts'
 import type { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
 import { isStoreError, nullIfObjectMissing } from '../../storage/objects/object-store.ts'
 import type { ArchiveContext } from '../archive/archive-context.ts'
@@ -13,9 +14,20 @@ import {
 } from '../archive/archive-state.ts'
 import { archiveErasure } from '../archive/archived-erasures.ts'
 import { eraseObject, lineageObjects } from '../archive/erase-object.ts'
-import { FolderIndex, objectKey, parseObjectKey, SEAL } from '../archive/folder-index.ts'
-import { type ErasureMark, partitionOfState } from '../metadata/archive-entry.ts'
+import { FolderIndex, SEAL } from '../archive/folder-index.ts'
+import { partitionOfState } from '../metadata/archive-entry.ts'
 import { UNLISTED_ERASED } from '../metadata/erasure-entry.ts'
+import {
+  type FolderEnd,
+  type FolderStep,
+  FolderWalk,
+  isCleaned,
+  isNextNameReserved,
+  isPassed,
+  markOf,
+  type Position,
+  recordProgress,
+} from './archive-steps.ts'
 import { endOffsetOf, erasureOf, markErasure, type StoredErasure } from './stored-erasure.ts'
 
 /** A leader change repeats at most this much of a pass. */
@@ -34,44 +46,25 @@ export interface PassContext {
   readonly throttle: (bytes: number) => Promise<void>
 }
 
-/** The leader's view of the archive state that it continues. */
-interface LiveArchive {
-  /** The offset below which the archive must have all records. */
-  readonly endOffset: number
-  /** Whether the leader adds objects to the newest folder. */
-  readonly isUploading: boolean
-}
-
-type Position = Pick<Extract<ErasureMark, { kind: 'partial' }>, 'lastKey' | 'endOffset'>
-
-const START: Position = { lastKey: '', endOffset: 0 }
-
-/** Returns how far a request was applied to a state's objects. A state without folders has nothing to erase. */
-export function markOf(state: ArchiveState | null, { id }: StoredErasure): ErasureMark {
-  if (!state?.folders.length) return { kind: 'done', id }
-  return state.erased?.find((mark) => mark.id === id) ?? { kind: 'partial', id, ...START }
-}
-
 /**
  * Erases the objects in the folders of one `ArchiveState`, in the order of their keys. That includes expired and overlapping
- * ones. A missing object can be put back with the records, so the pass fails unless the objects that it has read itself
- * cover all offsets that are not deleted. Without a leader, the end of the newest folder is unknown and cannot be checked.
+ * ones. The pass fails unless the objects that it has read itself cover all offsets that are not deleted. Its decisions
+ * are in `archive-steps.ts`.
  */
 export class StatePass {
   readonly #context: PassContext
   readonly #name: string
   readonly #state: ArchiveState
-  /** Null if the topic is deleted or its tiering was turned off. The end of its newest folder is then unknown. */
-  readonly #live: LiveArchive | null
+  readonly #newestEnd: FolderEnd
   /** The offset from which the requests keep all records that the cluster uses. */
   readonly #endOffset: number
   #position: Position
 
-  constructor(context: PassContext, name: string, state: ArchiveState, live: LiveArchive | null) {
+  constructor(context: PassContext, name: string, state: ArchiveState, newestEnd: FolderEnd) {
     this.#context = context
     this.#name = name
     this.#state = state
-    this.#live = live
+    this.#newestEnd = newestEnd
     this.#endOffset = Math.max(
       ...context.due.map((erasure) => endOffsetOf(erasure, partitionOfState(name)!) ?? 0),
     )
@@ -86,9 +79,10 @@ export class StatePass {
     const { store, environment } = this.#context.archive
     let saveAtMs = environment.monotonicMs() + SAVE_INTERVAL_MS
     await store.identify(this.#state.archiveId)
-    for (const folder of this.#state.folders) await this.#seal(folder)
+    for (const folder of this.#state.folders) await this.#sealEnd(folder)
+    const remaining = this.#state.folders.filter((folder) => !isPassed(folder, this.#position))
     try {
-      for (const folder of this.#state.folders.toSorted((a, b) => (a.path < b.path ? -1 : 1)))
+      for (const folder of remaining.sort((a, b) => (a.path < b.path ? -1 : 1)))
         for await (const _ of this.#eraseFolder(folder)) {
           yield
           if (environment.monotonicMs() < saveAtMs) continue
@@ -104,80 +98,64 @@ export class StatePass {
   }
 
   async *#eraseFolder(folder: ArchiveFolder): Pass {
-    const { archive, due, filter, throttle } = this.#context
-    const { path } = folder
-    const { lastKey } = this.#position
-    if (lastKey > path && !lastKey.startsWith(path)) return
-    const partition = partitionOfState(this.#name)!
-    const { id, index } = partition
-    // Without a leader, nothing ends a folder after a rollback. Only its age then shows that an object precedes a request.
-    const recordsOf = ({ builtMs }: Pick<ObjectHeader, 'builtMs'>) =>
-      filter.recordsOf(
-        id,
-        index,
-        due,
-        (erasure) => {
-          if (folder.endOffset !== null) return folder.endOffset
-          return this.#live === null && precedes(builtMs, erasure) ? 0 : null
-        },
-        builtMs,
-      )
-    const coveredMax =
-      folder.endOffset === null && this.#live !== null ? this.#endOffset : Number.POSITIVE_INFINITY
-    let coveredEnd = lastKey.startsWith(path) ? this.#position.endOffset : folder.startOffset
-    // A DeleteRecords during an upload starts a second chain of names. Each chain can end with an abandoned upload.
-    const chainStarts = [folder.startOffset, Math.max(folder.startOffset, this.#state.startOffset)].map(
-      (offset) => objectKey(path, offset, 0),
-    )
-    const unseen = new Set(chainStarts.filter((key) => key > lastKey))
-    for await (const page of archive.store.scan(path))
+    const { archive, throttle } = this.#context
+    const end = this.#endOf(folder)
+    const walk = new FolderWalk(folder, end, this.#state.startOffset, this.#endOffset, this.#position)
+    const recordsOf = (header: ObjectHeader) => this.#recordsOf(end, header)
+    for await (const page of archive.store.scan(folder.path))
       for (const { key, byteLength } of page) {
-        const firstOffset = parseObjectKey(path, key)?.firstOffset
-        unseen.delete(key)
-        if (firstOffset === undefined || key < lastKey || byteLength === SEAL.length) continue
-        if (key === lastKey) {
-          const header = await readHeader(archive.store, { key, firstOffset }).catch(nullIfObjectMissing)
-          if (header !== null) unseen.add(objectKey(path, header.endOffset, header.timestampMs))
-          continue
+        const step = walk.onListed(key, byteLength, this.#startOffset)
+        await this.#failOrSeal(folder, step)
+        if (step.kind === 'finish') return
+        if (step.kind === 'resume') {
+          const header = await readHeader(archive.store, { key, ...step }).catch(nullIfObjectMissing)
+          if (header !== null) walk.onResumed(header)
+        } else if (step.kind === 'erase') {
+          const erasing = eraseObject(archive, { key, ...step }, { recordsOf, throttle })
+          // If the object has disappeared since the listing, the next step finds the gap.
+          const erased = await erasing.catch(nullIfObjectMissing)
+          if (erased !== null) walk.onErased(key, erased)
+          this.#position = walk.position
+          yield
         }
-        this.#checkNoGap(folder, coveredEnd, firstOffset)
-        await this.#sealUnseen(folder, unseen, key)
-        if (firstOffset >= coveredMax) return
-        // If the object has disappeared since the listing, it leaves a gap.
-        const erasing = eraseObject(archive, { key, firstOffset }, { recordsOf, throttle })
-        const result = await erasing.catch(nullIfObjectMissing)
-        if (result === null) continue
-        coveredEnd = Math.max(coveredEnd, result.endOffset)
-        // A pass that continues here finds only this object's chain, and those that start later.
-        if ([...unseen].every((name) => chainStarts.includes(name)))
-          this.#position = { lastKey: key, endOffset: coveredEnd }
-        unseen.add(objectKey(path, result.endOffset, result.timestampMs))
-        yield
       }
-    this.#checkNoGap(folder, coveredEnd, folder.endOffset ?? this.#live?.endOffset ?? 0)
-    await this.#sealUnseen(
-      folder,
-      unseen,
-      objectKey(path, this.#isContinued(folder) ? coveredEnd : this.#endOffset, 0),
-    )
+    await this.#failOrSeal(folder, walk.onListingEnd(this.#startOffset))
   }
 
-  #isContinued(folder: ArchiveFolder): boolean {
-    return folder.endOffset === null && this.#live?.isUploading === true
+  /** A DeleteRecords during the pass can give up a missing object. */
+  get #startOffset(): number {
+    return (archiveStateOf(this.#context.archive.metadata.image, this.#name) ?? this.#state).startOffset
   }
 
-  /** Seals and removes the keys before `endKey`. There must be no gap up to it, so that none names a missing object. */
-  async #sealUnseen(folder: ArchiveFolder, keys: Set<string>, endKey: string): Promise<void> {
+  #endOf({ endOffset }: ArchiveFolder): FolderEnd {
+    return endOffset === null ? this.#newestEnd : { kind: 'closed', offset: endOffset }
+  }
+
+  /** Returns the records that the requests cover in an object, including those of a discarded history. */
+  #recordsOf(end: FolderEnd, { builtMs }: ObjectHeader) {
+    const { id, index } = partitionOfState(this.#name)!
+    const discardedFrom = (erasure: Erasure) => {
+      if (end.kind === 'closed') return end.offset
+      // Without a leader, nothing closes a folder after a rollback. Only an object's age shows that it precedes a request.
+      return end.kind === 'unknown' && precedes(builtMs, erasure) ? 0 : null
+    }
+    return this.#context.filter.recordsOf(id, index, this.#context.due, discardedFrom, builtMs)
+  }
+
+  /** Seals the abandoned names of a step. @throws Error if the step is a gap */
+  async #failOrSeal(folder: ArchiveFolder, step: FolderStep): Promise<void> {
     const { store, metadata } = this.#context.archive
-    for (const key of keys) {
-      if (key >= endKey) continue
-      keys.delete(key)
-      const { firstOffset } = parseObjectKey(folder.path, key)!
-      const latest = archiveStateOf(metadata.image, this.#name)
-      const isCleaned =
-        !latest?.folders.some(({ path }) => path === folder.path) ||
-        latest.deletions.some(({ kind, offset }) => kind === 'removed' && offset > firstOffset)
-      if (isCleaned || firstOffset >= this.#endOffset) continue
+    if (step.kind === 'gap') {
+      const remedy =
+        this.#newestEnd.kind === 'unknown'
+          ? 'wait until remote.delete.delay.ms has passed'
+          : `give up all records below offset ${step.to} with 'millrace records delete TOPIC --partition ${partitionOfState(this.#name)!.index} --before ${step.to}'`
+      throw new Error(
+        `no object in ${store.url}/${folder.path} has the offsets ${step.from} to ${step.to - 1}: put the object back, or ${remedy}`,
+      )
+    }
+    for (const key of 'abandoned' in step ? step.abandoned : []) {
+      if (isCleaned(archiveStateOf(metadata.image, this.#name), folder, key)) continue
       await store.identify(this.#state.archiveId)
       if ((await store.ownerOf(writerOf(folder))) === metadata.image.clusterId) await this.#putSeal(key)
     }
@@ -188,24 +166,8 @@ export class StatePass {
     if (!(await store.putIfAbsent(key, [SEAL]))) throw new Error(`${store.url}/${key} is new or corrupt`)
   }
 
-  /** @throws Error if the folder must have a record in `[from, to)` that the requests can cover */
-  #checkNoGap(folder: ArchiveFolder, from: number, to: number): void {
-    const { store, metadata } = this.#context.archive
-    const latest = archiveStateOf(metadata.image, this.#name) ?? this.#state
-    const start = Math.max(from, latest.startOffset)
-    const end = Math.min(to, folder.endOffset ?? to)
-    if (folder.isDraft || start >= Math.min(end, this.#endOffset)) return
-    const remedy =
-      this.#live === null
-        ? 'wait until remote.delete.delay.ms has passed'
-        : `give up all records below offset ${end} with 'millrace records delete TOPIC --partition ${partitionOfState(this.#name)!.index} --before ${end}'`
-    throw new Error(
-      `no object in ${store.url}/${folder.path} has the offsets ${start} to ${end - 1}: put the object back, or ${remedy}`,
-    )
-  }
-
   /** Occupies the names of the abandoned uploads at a folder's end, which the bucket could otherwise store after the pass. */
-  async #seal(folder: ArchiveFolder): Promise<void> {
+  async #sealEnd(folder: ArchiveFolder): Promise<void> {
     const { store, metadata } = this.#context.archive
     if ((await store.ownerOf(writerOf(folder))) !== metadata.image.clusterId) return
     const index = await FolderIndex.load(store, { ...folder, endOffset: null }, this.#state.startOffset)
@@ -213,9 +175,7 @@ export class StatePass {
     // After a deletion beyond the last object, uploads continue at the start offset.
     index.trimBelow(this.#state.startOffset)
     const skipped = new Set(index.sealedKeys)
-    // The leader uses that name next, or it belongs to a missing object that an operator may put back.
-    const isMissing = !folder.isDraft && index.endOffset < (folder.endOffset ?? this.#live?.endOffset ?? 0)
-    if (this.#isContinued(folder) || isMissing) skipped.add(index.next.key)
+    if (isNextNameReserved(folder, this.#endOf(folder), index.endOffset)) skipped.add(index.next.key)
     for (const { key, firstOffset } of [listed, index.next]) {
       if (skipped.has(key) || firstOffset >= this.#endOffset) continue
       await this.#putSeal(key)
@@ -227,24 +187,10 @@ export class StatePass {
     const { store, metadata } = this.#context.archive
     // A directory that was unmounted meanwhile has listed nothing.
     await store.identify(this.#state.archiveId)
-    await updateArchiveState(metadata, this.#name, (latest) => {
-      if (latest === null || latest.folders.at(-1)?.path !== this.#state.folders.at(-1)?.path) return latest
-      // A draft that has started meanwhile was neither erased nor sealed.
-      const passed = new Set(this.#state.folders.map(({ path }) => path))
-      if (latest.folders.some(({ path }) => !passed.has(path))) return latest
-      const advanced = this.#context.due.flatMap((erasure): ErasureMark[] => {
-        const mark = markOf(latest, erasure)
-        const { id } = erasure
-        if (mark.kind === 'done') return []
-        if (position === 'done') return [{ kind: 'done', id }]
-        const { lastKey, endOffset } = position
-        return lastKey > mark.lastKey ? [{ kind: 'partial', id, lastKey, endOffset }] : []
-      })
-      if (advanced.length === 0) return latest
-      const isKept = ({ id }: ErasureMark) =>
-        erasureOf(metadata.image, id)?.completion === null && !advanced.some((mark) => mark.id === id)
-      return { ...latest, erased: [...(latest.erased?.filter(isKept) ?? []), ...advanced] }
-    })
+    const isOpen = (id: string) => erasureOf(metadata.image, id)?.completion === null
+    await updateArchiveState(metadata, this.#name, (latest) =>
+      recordProgress(latest, this.#state, this.#context.due, position, isOpen),
+    )
   }
 }
 

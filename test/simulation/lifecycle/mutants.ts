@@ -125,8 +125,8 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     'erase,remove-object',
     /an erasure is complete, although/,
     edit(
-      'src/broker/erasure/archive-passes.js',
-      'if (folder.isDraft || start >= Math.min(end, this.#endOffset))',
+      'src/broker/erasure/archive-steps.js',
+      'if (this.#folder.isDraft || from >= Math.min(to, this.#requestEnd))',
       'if (true)',
     ),
   ),
@@ -140,11 +140,7 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     "an erasure applies its end offsets to a lost cluster's objects",
     'erase,back-up,restore,adopt',
     /an erasure is complete, but the bucket has/,
-    edit(
-      'src/broker/erasure/archive-passes.js',
-      'return folder.endOffset;',
-      'return Number.POSITIVE_INFINITY;',
-    ),
+    edit('src/broker/erasure/archive-passes.js', 'return end.offset;', 'return null;'),
   ),
   mutant(
     'a reader trusts an object that was put back',
