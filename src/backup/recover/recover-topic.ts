@@ -28,6 +28,7 @@ import {
 import { type ScannedPartition, scanHistory } from './scan-history.ts'
 import { type OtherTopic, type SelectedBackups, selectBackups } from './select-backups.ts'
 import type { GapReason, OffsetRange } from './source-reader.ts'
+import { describeErasures, listTargetErasures } from './target-erasures.ts'
 import { TopicHistory } from './topic-history.ts'
 
 /** One transaction is written while the next is read, so twice this much is in memory. */
@@ -129,7 +130,8 @@ class Recovery {
     const forks = resumed?.progress.map((partition) => partition.forks) ?? null
     const sources = { ...this.#options, store: repository.store }
     const history = await TopicHistory.open(sources, backups, forks)
-    const filter = await readRecoveryErasures(sources, history, backups.topicId)
+    const erasures = await listTargetErasures(cluster, [topic, target.name])
+    const filter = await readRecoveryErasures(sources, history, backups.topicId, erasures)
     if (resumed === null) for (const note of describeSources(topic, backups, history)) log(note)
     else log(`resuming the recovery into ${target.name}`)
     const plan = resumed?.plan ?? {
@@ -146,6 +148,7 @@ class Recovery {
         ? await this.#start(history, plan, backups.timestampMax)
         : await this.#resume(history, resumed.progress)
     const isComplete = await this.#copy(history, plan, progress, scanned, filter)
+    log(describeErasures(target.name, erasures, await listTargetErasures(cluster, [topic, target.name])))
     const partitions = progress.map(
       ({ start, offset, missing, ending, openTransactionCount, conflict }, partition) => ({
         ...{ partition, from: start, to: offset, missing },

@@ -1,5 +1,8 @@
 import { readArchivedErasures } from '../../broker/archive/archived-erasures.ts'
 import { erasuresOf } from '../../broker/erasure/stored-erasure.ts'
+import { ORIGIN_LENGTH } from '../../broker/mirror/control/erasure-steps.ts'
+import { describeBrokers } from '../../kafka-client/admin/cluster-admin.ts'
+import type { Cluster } from '../../kafka-client/cluster.ts'
 import {
   coveredEndOffset,
   type Erasure,
@@ -10,19 +13,22 @@ import { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
 import { coverEarlierBackup, erasedIdsOf, readErasuresFor } from '../repository/stored-erasures.ts'
 import { readMetadata } from '../restore/backup-reader.ts'
 import type { ReadOptions } from './source-reader.ts'
+import { readTargetErasure, type TargetErasures } from './target-erasures.ts'
 import type { TopicHistory } from './topic-history.ts'
 
 /**
- * Returns the filter of all requests that apply to the recovery of a topic. They come from three places:
+ * Returns the filter of all requests that apply to the recovery of a topic. They come from four places:
  * - The repository has those whose records the oldest backup can have.
  * - The newest backup's metadata has the completed ones too, which matter if an archived object was put back.
  * - The archive has those that came after the last backup.
- * @throws StoreError
+ * - The cluster that the recovery writes to has those that it keeps. The repository of a replaced cluster never gets them.
+ * @throws StoreError or ClientError
  */
 export async function readRecoveryErasures(
-  { store, archive }: Pick<ReadOptions, 'store' | 'archive'>,
+  { store, archive, cluster }: Pick<ReadOptions, 'store' | 'archive'> & { readonly cluster: Cluster },
   { backups, partitions }: TopicHistory,
   topicId: string,
+  target: TargetErasures,
 ): Promise<ErasureFilter> {
   const newest = backups.at(-1)!
   const metadata = await readMetadata(store, newest)
@@ -63,6 +69,20 @@ export async function readRecoveryErasures(
           coversAll: topic.offsets === undefined,
         })),
       )
+  }
+  const originOf = ({ id }: Erasure) => id.slice(0, ORIGIN_LENGTH)
+  const covering = erasures.filter(({ topics }) => topics.some(({ id }) => id === topicId))
+  const knownOrigins = new Set([...covering, ...kept].map(originOf))
+  const isOwnBackup = (await describeBrokers(cluster)).clusterId === newest.clusterId
+  for (const [id, name] of target.names) {
+    const erasure = await readTargetErasure(cluster, id, name, topicId)
+    const hasOffsets = erasure.topics[0]!.endOffsets.length > 0
+    const isKnown = knownOrigins.has(originOf(erasure))
+    // Even a known request can add keys, because a restore merges requests.
+    if (hasOffsets && (isOwnBackup || isKnown)) erasures.push(erasure)
+    // The offsets of another cluster, or of another topic with the name, say nothing about the records in the backups.
+    else if (!isKnown)
+      erasures.push({ ...erasure, topics: [{ id: topicId, name, endOffsets: [], coversAll: true }] })
   }
   for (const backup of backups) erasures = coverEarlierBackup(erasures, backup)
   return new ErasureFilter([...erasures, ...kept].filter(({ kind }) => kind === 'keys'))

@@ -129,7 +129,7 @@ export function addBackupRecoverCommand(backup: CliCommand): void {
     .option('-c, --config <name=value>', 'set a config of the new topic; repeatable', collectKeyValues)
     .kafkaAction(backupRecover)
     .details(
-      'Copies the committed records with their partitions, keys, headers and timestamps, but not their offsets. A tiered topic needs --archive. Progress is committed in the same transaction as the records, so run the same command again to resume.',
+      'Copies the committed records with their partitions, keys, headers and timestamps, but not their offsets. A tiered topic needs --archive. It leaves out the records that the erasure requests in the backups or in the cluster cover. Progress is committed in the same transaction as the records, so run the same command again to resume.',
     )
     .examples(
       'millrace backup recover /mnt/backups/east --topic orders --to orders-recovered',

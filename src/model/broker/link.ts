@@ -9,6 +9,8 @@ export const LINK_REQUEST = 'link-operation'
 
 /** A link's client ID is this prefix and its name. A Millrace source advertises its private APIs only to such clients. */
 export const LINK_CLIENT_ID_PREFIX = 'millrace-link-'
+/** The client ID of the CLI. Brokers advertise the private APIs to it too, because a topic recovery reads erasure requests. */
+export const CLI_CLIENT_ID = 'millrace-cli'
 
 /**
  * The link permission is `read` on this topic name. Every private request of another cluster needs it, over Kafka's

@@ -1,6 +1,6 @@
 /**
  * Schemas of the private APIs with which a link queries a Millrace source (ADR 110). Apache Kafka does not have them.
- * A source advertises them only to links, and each needs `read` on `LINK_ACL_TOPIC`.
+ * A source advertises them only to links and to the CLI, and each needs `read` on `LINK_ACL_TOPIC`.
  */
 
 import { array, bool, bytes, int8, int16, int32, int64, message, responseTo, string } from '../schema.ts'

@@ -12,6 +12,9 @@ import { batchesOf } from '../../support/fixtures/mirror-control.ts'
 
 /* A link reports a request as done only if its cluster has none of the records. Each value is its producer's address. */
 
+/** A request waits for the files of deleted topics. */
+const SETTINGS = { 'log.segment.delete.delay.ms': '1' }
+const start = () => LinkedCluster.start({ settings: SETTINGS })
 const partsOf = ({ api }: LinkedCluster) => api.brokers[0]!.broker.mirrors.dependencies
 
 async function cli({ api }: LinkedCluster, line: string): Promise<number> {
@@ -37,9 +40,13 @@ it.each(['copied again', 'gone at the source'])(
   'erases the archived objects of a deleted mirror whose topic is %s',
   async (fate) => {
     const store = new FaultyStore()
-    const settings = { 'remote.storage.url': '/archive', 'log.retention.check.interval.ms': '50' }
+    const settings = {
+      ...SETTINGS,
+      'remote.storage.url': '/archive',
+      'log.retention.check.interval.ms': '50',
+    }
     const [a, b] = await Promise.all([
-      LinkedCluster.start(),
+      start(),
       LinkedCluster.start({ settings, dependencies: { archiveStore: store } }),
     ])
     await a.create('orders', 1)
@@ -59,7 +66,7 @@ it.each(['copied again', 'gone at the source'])(
 it.each(['promoted', 'deleted at the source'])(
   'reports no request as done while a mirror is %s',
   async (fate) => {
-    const [a, b] = await Promise.all([LinkedCluster.start(), LinkedCluster.start()])
+    const [a, b] = await Promise.all([start(), start()])
     for (const name of ['orders', 'payments']) await a.create(name, 1)
     await b.mirror(a)
     if (fate === 'promoted') await b.link('failover l --topics orders')
@@ -68,10 +75,9 @@ it.each(['promoted', 'deleted at the source'])(
     for (const cluster of [a, b])
       await eventually(async () =>
         expect(erasuresOf(partsOf(cluster).metadata.image)).toMatchObject([
-          { completion: expect.any(Object) },
+          { completion: { removedDisks: [] } },
         ]),
       )
-    await eventually(async () => expect(erasuresOf(partsOf(b).metadata.image, true)).toEqual([]))
     await b.expectProblem('orders', /reports none as done/)
     await b.nextRound()
     expect([report(), await hasRecordsOf(b, a)]).toEqual(['pending', true])
@@ -81,7 +87,7 @@ it.each(['promoted', 'deleted at the source'])(
 )
 
 it("erases the records of a stopped mirror beyond the source's end offsets", async () => {
-  const [a, b] = await Promise.all([LinkedCluster.start(), LinkedCluster.start()])
+  const [a, b] = await Promise.all([start(), start()])
   await a.create('orders', 5)
   await b.mirror(a)
   await b.link('pause l')
@@ -104,7 +110,7 @@ it("erases the records of a stopped mirror beyond the source's end offsets", asy
 })
 
 it("applies the source's requests during a failback, and rejects its own", async () => {
-  const [a, b] = await Promise.all([LinkedCluster.start(), LinkedCluster.start()])
+  const [a, b] = await Promise.all([start(), start()])
   await a.create('orders', 1)
   await b.mirror(a)
   expect(await cli(a, 'cluster fence --reason switch')).toBe(0)

@@ -62,8 +62,7 @@ export class Auditor {
     )
     const removed = valuesIn(site.removed.values())
     for (const [index, host] of simulation.hosts.entries()) {
-      // A recovery from a repository that lacks a request writes new records with the erased values.
-      const files = [...disks[index]!].filter(([path]) => !path.startsWith('/data/recovered-'))
+      const files = [...disks[index]!]
       const contentsOf = (isWal: boolean) =>
         files.flatMap(([path, bytes]) => (path.startsWith('/data/wal.') === isWal ? (bytes ?? []) : []))
       const local = valuesIn(contentsOf(false))

@@ -149,10 +149,10 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     edit('src/broker/archive/block-cache.js', 'retained ? block.withBatches(retained) : block', 'block'),
   ),
   mutant(
-    'a recovery ignores the erasures that came after the last backup',
-    'back-up,erase,recover,previous-version,tiering-on',
+    'a recovery ignores the erasures of the cluster that it writes to',
+    'back-up,erase,recover',
     /the recovery of .* has the erased/,
-    edit('src/backup/recover/recovery-erasures.js', 'createdMs >= newest.takenAtMs', 'false'),
+    edit('src/backup/recover/recovery-erasures.js', 'of target.names', 'of []'),
   ),
   mutant(
     'a recovery ignores the folders that came after the last backup',

@@ -100,23 +100,13 @@ async function recoverAndCheck(
       )
   const applied =
     base === undefined ? [] : erasuresSince(backups, base.backup).flatMap(({ values }) => values)
-  const putBack = valuesIn(site.objectsOf().flatMap(([, bytes]) => (site.wasPutBack(bytes) ? [bytes] : [])))
-  // If no backup refers to archived objects, a backup's records come from the repository, which gets a request with the next backup.
-  const usesArchive = ({ timeline }: BackupModel) => {
-    const topic = timeline.topics.get(name)
-    return topic === undefined || (topic.isTiered && topic.wasArchived)
-  }
-  if (!backups.all.some(usesArchive))
-    for (const { timeline } of backups.all)
-      for (const { records } of timeline.topics.get(name)!.partitions)
-        for (const { value } of records) putBack.delete(value)
   for (const [position, value] of recovered.entries()) {
     const { outcome, topicId } = site.model.written.get(value)!
     if (outcome === 'aborted' || recovered.indexOf(value) < position || (base && topicId !== base.topic.id))
       throw new Violation(
         `the recovery of ${name} has ${value}, which is aborted, repeated or of another topic`,
       )
-    if (applied.includes(value) || (erased.has(value) && putBack.has(value)))
+    if (applied.includes(value) || erased.has(value))
       throw new Violation(`the recovery of ${name} has the erased ${value}`)
   }
   if (result !== null) checkReport(site, result.topicId, result.partitions, recovered)

@@ -3,6 +3,7 @@ import { AssertionError } from '../../../src/base/assert.ts'
 import { withTimeout } from '../../../src/base/timing.ts'
 import type { Broker } from '../../../src/broker/startup/broker.ts'
 import { Cluster } from '../../../src/kafka-client/cluster.ts'
+import { CLI_CLIENT_ID } from '../../../src/model/broker/link.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { DirectoryStore } from '../../../src/storage/objects/directory-store.ts'
 import { isRecordObject } from '../../support/fakes/faulty-store.ts'
@@ -178,6 +179,7 @@ export class Site {
     const cluster = await Cluster.open({
       bootstrap: hosts.map(({ hostName }) => ({ host: hostName, port: 9092 })),
       environment: this.process,
+      clientId: CLI_CLIENT_ID,
       open: (options) => openSimulatedConnection(resolving, options),
     })
     return command(cluster).finally(() => cluster.close())

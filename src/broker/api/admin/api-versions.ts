@@ -1,4 +1,4 @@
-import { LINK_CLIENT_ID_PREFIX } from '../../../model/broker/link.ts'
+import { CLI_CLIENT_ID, LINK_CLIENT_ID_PREFIX } from '../../../model/broker/link.ts'
 import { PRIVATE_APIS } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { defaultApiVersionsResponse } from '../../../protocol/generated/index.ts'
@@ -34,7 +34,8 @@ export function apiVersionsHandler({
     }
     // Every version has the client ID, also version 0, to which a link falls back after a lost connection.
     const isLink = context.clientId?.startsWith(LINK_CLIENT_ID_PREFIX) === true
-    const apis = isLink ? [...advertisedApis(), ...PRIVATE_APIS] : advertisedApis()
+    const apis =
+      isLink || context.clientId === CLI_CLIENT_ID ? [...advertisedApis(), ...PRIVATE_APIS] : advertisedApis()
     return {
       ...response,
       ...advertisedFeaturesOf(apis, context.apiVersion, metadata.image),

@@ -9,6 +9,7 @@ import {
 import type { Cluster } from '../../../kafka-client/cluster.ts'
 import { parseBootstrap } from '../../../kafka-client/connection/address.ts'
 import { StallTracker } from '../../../kafka-client/connection/stall-tracker.ts'
+import { CLI_CLIENT_ID } from '../../../model/broker/link.ts'
 import {
   CliError,
   EXIT_FAILED,
@@ -97,7 +98,7 @@ export async function openCluster(io: Io, waitReasons = new StallTracker(io.envi
     return await Cluster.open({
       bootstrap,
       environment: io.environment,
-      clientId: 'millrace-cli',
+      clientId: CLI_CLIENT_ID,
       stalls: waitReasons,
       ...config.security,
     })
