@@ -57,7 +57,13 @@ export async function buildObject(
   if (timestampMs < 0) timestampMs = Math.floor(list[segmentIndexOf(list, offset - 1)]!.createdMs)
   const lastEpoch = log.marks.termAt(offset - 1)
   const builtMs = Math.max(await erasures.latestStartOf(key), Math.floor(environment.wallMs()))
-  return encoder.finish(key, lastEpoch, Math.min(timestampMs, Number.MAX_SAFE_INTEGER), builtMs, partition.topic)
+  return encoder.finish(
+    key,
+    lastEpoch,
+    Math.min(timestampMs, Number.MAX_SAFE_INTEGER),
+    builtMs,
+    partition.topic,
+  )
 }
 
 async function readLocalBlock(

@@ -3,6 +3,7 @@ import { KafkaClusterSource } from '../../../src/backup/kafka-cluster-source.ts'
 import { planPrune } from '../../../src/backup/prune.ts'
 import { restoreBackup } from '../../../src/backup/restore/restore.ts'
 import { verifyRepository } from '../../../src/backup/verify-repository.ts'
+import { erasureOf } from '../../../src/broker/erasure/stored-erasure.ts'
 import type { Broker } from '../../../src/broker/startup/broker.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { Violation } from '../cluster/violation.ts'
@@ -159,12 +160,26 @@ export async function rollBack(site: Site): Promise<void> {
 /** Starts the brokers on an earlier state, and gives up the archived records that were removed since then. */
 export async function resume(site: Site, timeline: Timeline): Promise<void> {
   applyRetention(site)
-  site.model.revert(timeline, site.nowMs)
+  const resumedMs = site.nowMs
+  site.model.revert(timeline, resumedMs)
   site.backups.at(-1)!.branch = site.model.branch
+  site.folders.clear()
   site.writer.expectLostBatches()
   for (const name of timeline.topics.keys()) site.client.invalidateMetadata(name)
   await site.endFaults()
+  await noteReopenedErasures(site, timeline, resumedMs)
   if (site.expired.size > 0) await giveUpExpiredRecords(site)
+}
+
+/** In a discarded history, an open request erases every record with its keys (erasure-copies.md, "The archive"). */
+async function noteReopenedErasures(site: Site, { erasures }: Timeline, resumedMs: number): Promise<void> {
+  const { written } = site.model
+  for (const { id, values } of erasures) {
+    const { image } = (await site.brokers[0]!.erasures.load()).context.metadata
+    if ((erasureOf(image, id)?.completion?.completedMs ?? resumedMs) < resumedMs) continue
+    const erasedKey = written.get(values[0] ?? '')?.key
+    for (const { key, value } of written.values()) if (key === erasedKey) site.erasableIfDiscarded.add(value)
+  }
 }
 
 /** Applies the last remedy of the guide to the ranges whose objects an earlier timeline has rightly removed. */

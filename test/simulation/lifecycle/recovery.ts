@@ -82,7 +82,7 @@ async function recoverAndCheck(
     )
     .catch(site.nullIfFailed)
   const recovered = await readAndDelete(site, target)
-  const lost = valuesIn(site.removed.values())
+  const lost = new Set([...valuesIn(site.removed.values()), ...site.erasableIfDiscarded])
   // "Recover a tiered topic": the name can select a later topic, which only the archive has.
   const isInNoBackup = (id: string) =>
     backups.all.every(({ timeline }) => timeline.topics.get(name)?.id !== id)
