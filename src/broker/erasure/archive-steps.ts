@@ -9,7 +9,7 @@ import type { ArchiveFolder, ArchiveState, ErasureMark } from '../metadata/archi
  * And no upload that has timed out can still arrive, so the pass occupies ("seals") each name that such an upload can have.
  */
 
-/** What is known about the end of a folder. */
+/** The end of a folder, as far as it is known. */
 export type FolderEnd =
   /** A later folder replaces it from `offset` on. Any records beyond that belong to a discarded history. */
   | { readonly kind: 'closed'; readonly offset: number }
@@ -30,7 +30,7 @@ interface ObjectEnd {
   readonly timestampMs: number
 }
 
-/** What a pass does for one entry of a folder's listing, or at the end of the listing. */
+/** The work of a pass for one entry of a folder's listing, or at the end of the listing. */
 export type FolderStep =
   | { readonly kind: 'skip' }
   /** The earlier pass ended with this object. Read its header, and call `onResumed`. */
