@@ -7,7 +7,6 @@ import type { ArchiveContext } from './archive-context.ts'
 import { identifyArchive } from './archive-identity.ts'
 import { type ObjectHeader, precedes, readLatestBlock } from './archive-object.ts'
 import {
-  type ArchiveFolder,
   type ArchiveMetadata,
   archiveStateNames,
   archiveStateOf,

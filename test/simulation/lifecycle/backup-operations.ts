@@ -163,7 +163,6 @@ export async function resume(site: Site, timeline: Timeline): Promise<void> {
   const resumedMs = site.nowMs
   site.model.revert(timeline, resumedMs)
   site.backups.at(-1)!.branch = site.model.branch
-  site.folders.clear()
   site.writer.expectLostBatches()
   for (const name of timeline.topics.keys()) site.client.invalidateMetadata(name)
   await site.endFaults()
