@@ -212,13 +212,7 @@ async function catchUp(source: Region, mirror: Region, topic: string): Promise<v
       throw new Violation(`${topic} is overtaken without a cause: ${error}`)
     const links = await mirror.hosts[0]!.broker!.links.load()
     const selection = { topics: [topic], partitions: [partition], isErasedAtSource: false }
-    try {
-      await links.call('repair', { name: LINK_NAME, action: 'copy_again', ...selection })
-    } catch (failure) {
-      // The link can still hold a connection to a broker that has lost power since.
-      if (/nothing was changed: cannot read the source/.test(String(failure))) continue
-      throw failure
-    }
+    await links.call('repair', { name: LINK_NAME, action: 'copy_again', ...selection })
     await mirror.control.until(
       topic,
       (status) => status.partition !== partition || status.state !== 'overtaken',

@@ -285,6 +285,22 @@ describe('a source that changes', () => {
     },
   )
 
+  scenario('is copied again at the first attempt after the source has lost power', async (scene) => {
+    await scene.write(scene.east, ['a'])
+    await scene.until('mirroring', 1)
+    await scene.setPaused(true)
+    await scene.write(scene.east, ['b', 'c'])
+    await scene.deleteRecords(3)
+    await scene.setPaused(false)
+    await scene.until('overtaken', 1)
+    // A round connects the controller to the source, and the power loss does not close that connection.
+    await scene.sleep(6_000)
+    scene.east.hosts[0]!.cutPower()
+    await scene.startAll()
+    await scene.repair('copy_again')
+    await scene.until('mirroring', 3)
+  })
+
   scenario('continues after an accepted gap that has the marker of an open transaction', async (scene) => {
     await scene.pauseInTransaction(true)
     await scene.write(scene.east, ['kept'])

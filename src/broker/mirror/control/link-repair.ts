@@ -35,6 +35,8 @@ export interface Repair {
 /** Repairs mirror partitions, and resolves to those that it has changed. Call it from a task of `LinkSync.rounds`. @throws LinkError */
 export async function repairMirrors(context: LinkContext, link: Link, sync: LinkSync, repair: Repair) {
   let sourceTopics: readonly SourceTopic[] = []
+  // A repair often follows an outage of the source, whose old connections fail only when they are used.
+  sync.disconnect()
   try {
     // The status of a stopped partition does not show what has happened to its source since.
     if (repair.action === 'copy_again')
