@@ -49,11 +49,22 @@ export class SimulatedClock {
   #firedBefore = 0
   readonly #heap: SimulatedTimer[] = []
   #sequence = 0
+  /** Resolves when time may advance again, or is null. */
+  #frozen: Promise<unknown> | null = null
 
   add(process: SimulatedProcess, dueMs: number, callback: () => void): Timer {
     const timer = new SimulatedTimer(dueMs, this.#sequence++, process, callback)
     this.#push(timer)
     return timer
+  }
+
+  /** Stops time during work that takes real time, such as an offline command. The work must not wait for a timer. */
+  freezeDuring<Result>(work: Promise<Result>): Promise<Result> {
+    const thaw = (): void => {
+      this.#frozen = null
+    }
+    this.#frozen = work.then(thaw, thaw)
+    return work
   }
 
   /** Advances time until `endMs`, or until `isFinished` returns true. Rejects if a timer throws. */
@@ -68,7 +79,8 @@ export class SimulatedClock {
       const tick = (): void => process.nextTick(step)
       const step = (): void => {
         try {
-          if (isFinished() || !this.#fire(endMs)) resolve()
+          if (this.#frozen !== null) void this.#frozen.then(tick)
+          else if (isFinished() || !this.#fire(endMs)) resolve()
           else next()
         } catch (error) {
           reject(error instanceof Error ? error : new Error(String(error)))

@@ -1,22 +1,29 @@
 import { createBackup } from '../../../src/backup/create-backup.ts'
 import { KafkaClusterSource } from '../../../src/backup/kafka-cluster-source.ts'
 import { planPrune } from '../../../src/backup/prune.ts'
+import type { Repository } from '../../../src/backup/repository/repository.ts'
 import { restoreBackup } from '../../../src/backup/restore/restore.ts'
 import { verifyRepository } from '../../../src/backup/verify-repository.ts'
 import { erasureOf } from '../../../src/broker/erasure/stored-erasure.ts'
 import type { Broker } from '../../../src/broker/startup/broker.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import type { BrokerHost } from '../cluster/broker-host.ts'
 import { Violation } from '../cluster/violation.ts'
 import { applyRetention, runArchiveCheck } from './checks.ts'
 import type { ErasureModel, Timeline } from './model.ts'
 import { deleteRecords, fixArchive, restart } from './operations.ts'
 import { type BackupModel, type Backups, diskFrom, type Site } from './site.ts'
 
-export async function backUp(site: Site, bytesPerSecond: number | null = null): Promise<void> {
-  const { model, process: environment } = site
-  const { repository, all } = site.backups.at(-1)!
-  // The time of a backup identifies it.
-  await environment.sleep(2)
+/** The means to run commands against one cluster. */
+export type Terminal = Pick<Site, 'process' | 'log' | 'onBroker' | 'withCluster' | 'nullIfFailed'>
+
+/** Runs `backup create`. Resolves to the backup, or to null if the command fails. */
+export async function runBackup(
+  site: Terminal,
+  repository: Repository,
+  bytesPerSecond: number | null = null,
+) {
+  const environment = site.process
   const call = async <Result>(work: (snapshots: Broker['clusterSnapshots']) => Promise<Result>) => {
     const result = await site.onBroker(
       async ({ clusterSnapshots }) => [await work(clusterSnapshots)] as const,
@@ -53,6 +60,15 @@ export async function backUp(site: Site, bytesPerSecond: number | null = null): 
     })
     .catch(site.nullIfFailed)
   await lock.release()
+  return backup
+}
+
+export async function backUp(site: Site, bytesPerSecond: number | null = null): Promise<void> {
+  const { model } = site
+  const { repository, all } = site.backups.at(-1)!
+  // The time of a backup identifies it.
+  await site.process.sleep(2)
+  const backup = await runBackup(site, repository, bytesPerSecond)
   if (backup === null) return
   applyRetention(site)
   const { sequence, takenAtMs, clusterId } = backup
@@ -103,9 +119,8 @@ export async function restore(site: Site): Promise<void> {
   site.log(`lose all disks, and restore backup ${chosen.sequence}`)
   for (const host of simulation.hosts) host.kill()
   const headers = (await repository.listHeaders()).filter(({ sequence }) => sequence === chosen.sequence)
-  const [first, ...others] = simulation.hosts
-  for (const host of simulation.hosts) host.disk = new MemoryFileSystem()
-  for (const host of others) host.nodeId = null
+  const [first] = simulation.hosts
+  replaceDisks(simulation.hosts, new MemoryFileSystem())
   await restoreBackup({
     ...{ store: repository.store, backup: (await repository.read(headers))[0]!, nodeId: first!.nodeId! },
     ...{
@@ -127,6 +142,12 @@ export async function restore(site: Site): Promise<void> {
   site.snapshot = null
   site.needsAdoption = true
   await resume(site, { ...timeline, erasures: [...timeline.erasures, ...repeated] })
+}
+
+/** Gives the first broker the disk of a restore or a standby. The others get empty disks, and join as new brokers. */
+export function replaceDisks([first, ...others]: readonly BrokerHost[], disk: MemoryFileSystem): void {
+  first!.disk = disk
+  for (const host of others) Object.assign(host, { disk: new MemoryFileSystem(), nodeId: null })
 }
 
 export async function adopt(site: Site): Promise<void> {

@@ -21,7 +21,7 @@ const LINK_MUTANTS: readonly LifecycleMutant[] = [
   mutant(
     'a comparison ignores its differences',
     'pause,configure',
-    /the promoted .* unlike its source/,
+    /the promoted .* unlike its source|link verify succeeds, but/,
     edit(`${MIRROR}/fetch/partition-verifier.js`, 'difference === null || difference.isExcused', 'true'),
   ),
   mutant(
@@ -37,13 +37,13 @@ const LINK_MUTANTS: readonly LifecycleMutant[] = [
   mutant(
     'a first copy stops at expired records',
     'throttle,delete-records',
-    /the first copy of .* has stopped/,
+    /is overtaken without a cause: the source deleted/,
     edit(`${MIRROR}/fetch/mirror-steps.js`, 'mirror.isCatchingUp || ', ''),
   ),
   mutant(
     'an erasure covers the offsets that a failover has used again',
     'erase,pause,failover',
-    /the promoted .* lacks/,
+    /the promoted .* lacks|link verify succeeds, but .* lacks/,
     edit(
       `${MIRROR}/fetch/mirror-erasures.js`,
       'timestampMsMax: erasure.createdMs',
@@ -65,6 +65,44 @@ const LINK_MUTANTS: readonly LifecycleMutant[] = [
       'abortOldestTransaction(partition, environment.wallMs()) === null',
       'true',
     ),
+  ),
+  mutant(
+    'a promotion does not compare the records',
+    'damage,promote',
+    /the promoted .* lacks/,
+    edit(
+      `${MIRROR}/control/link-verify.js`,
+      'topicIds: topics.map(',
+      'topicIds: (wanted.isToEnd ? [] : topics).map(',
+    ),
+  ),
+  mutant(
+    'a comparison forgets the accepted gaps',
+    'miss-records,accept-gap',
+    /is overtaken without a cause/,
+    edit(`${MIRROR}/fetch/partition-verifier.js`, 'coversRange(accepted, record.offset)', 'false'),
+  ),
+  mutant(
+    'a fence for a failback rejects the copies of erasure requests',
+    'erase,promote',
+    /the promotion does not complete: failed to copy erasure requests/,
+    edit(
+      'src/broker/metadata/erasures.js',
+      'ownerOf(added) === LINKS_OWNER ? isFullyFenced',
+      'false ? isFullyFenced',
+    ),
+  ),
+  mutant(
+    'an erasure skips the archive of a deleted mirror',
+    'erase,tiering-on,delete-mirror',
+    /an erasure is reported as done for the mirror/,
+    edit(`${MIRROR}/control/erasure-sync.js`, '...deletedTopicsOf(image)', '...[]'),
+  ),
+  mutant(
+    'a restore does not pause its links',
+    'restore',
+    /the link of a restored cluster is/,
+    edit('src/backup/restore/restored-metadata.js', '[key, pauseLink(json)]', '[key, json]'),
   ),
   mutant(
     'a link does not reserve its names',

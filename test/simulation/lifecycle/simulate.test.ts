@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { harnessTests } from '../../harness/harness-tests.ts'
 import { sized } from '../../support/runtime/test-size.ts'
+import { simulateLinks } from './links/simulate.ts'
 import { OPTIONAL_OPERATIONS, simulate } from './simulate.ts'
 
 it('is deterministic for a given seed', async () => {
@@ -10,5 +11,11 @@ it('is deterministic for a given seed', async () => {
   expect(Object.keys(first.counts).length).toBeGreaterThan(10)
 })
 
-harnessTests(`lifecycle --runs ${sized(10, 100)}`)
-harnessTests(`lifecycle --links --runs ${sized(5, 100)}`)
+it('is deterministic for a given seed with links', async () => {
+  const options = { steps: 12, only: ['damage', 'restore', 'standby', 'recover', 'tiering-on', 'erase'] }
+  const first = await simulateLinks(1, options)
+  expect(await simulateLinks(1, options)).toEqual(first)
+})
+
+harnessTests(`lifecycle --all-pairs --runs ${sized(10, 100)}`)
+harnessTests(`lifecycle --links --all-pairs --runs ${sized(5, 100)}`)

@@ -9,6 +9,7 @@ import { drawFaults, injectFault } from '../cluster/faults.ts'
 import { scenarioOf } from '../cluster/scenario.ts'
 import * as backups from './backup-operations.ts'
 import { Auditor, checkArchiveClaim, checkHealthClaim, checkRetention, checkTopics } from './checks.ts'
+import { type Feature, pairName } from './feature-pairs.ts'
 import type { TopicModel } from './model.ts'
 import * as operations from './operations.ts'
 import { recover } from './recovery.ts'
@@ -204,14 +205,35 @@ async function operate(site: Site, { steps, only }: LifecycleOptions): Promise<R
     })!
     if (site.chance(faultProbability)) startFault(site, () => injectFault(simulation, faults))
     if (label === 'wrong-archive') auditor.forget()
+    const pairs = pairsOf(site, label, name, counts)
     await run()
     await auditor.audit()
-    counts[label] = (counts[label] ?? 0) + 1
+    for (const counted of [label, ...pairs]) counts[counted] = (counts[counted] ?? 0) + 1
   }
   auditor.forget()
   await repairAndCheck(site)
   await auditor.audit()
   return counts
+}
+
+/** Returns the pairs of features that an operation runs: its own feature, with each one that has left its mark before. */
+function pairsOf(site: Site, label: string, name: string, counts: Record<string, number>): string[] {
+  const isInBackup = site.backups.every(
+    ({ all }) => all.length === 0 || all.some(({ timeline }) => timeline.topics.has(name)),
+  )
+  const features: Record<string, Feature | false> = {
+    erase: 'erasure',
+    standby: 'standby',
+    restore: 'recovery',
+    recover: isInBackup && 'recovery',
+  }
+  const own = features[label]
+  const present: (Feature | false)[] = [
+    site.objectsOf().length > 0 && 'tiering',
+    site.model.timeline.erasures.some(({ values }) => values.length > 0) && 'erasure',
+    'standby' in counts && 'standby',
+  ]
+  return present.flatMap((other) => (own && other && other !== own ? pairName(own, other) : []))
 }
 
 /** Injects a fault, which lasts into the next operations. The bucket fails some requests meanwhile. */

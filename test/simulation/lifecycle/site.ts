@@ -107,8 +107,7 @@ export class Site {
   }
 
   addRepository(): void {
-    const store = new DirectoryStore('/backups', new MemoryFileSystem(), this.process)
-    this.backups.push({ repository: new Repository(store), all: [], branch: this.model.branch })
+    this.backups.push({ repository: newRepository(this.process), all: [], branch: this.model.branch })
   }
 
   /** Polls until `pendingReason` resolves to null. @throws Violation with its last result if that takes too long */
@@ -211,18 +210,25 @@ export class Site {
     // No broker has work in progress at the start of a timer, and reads take no simulated time.
     await this.process.sleep(0)
     const images: DiskImage[] = []
-    for (const { disk } of this.simulation.hosts) {
-      const image = new Map<string, Buffer | null>()
-      for (const paths = ['/data']; paths.length > 0; ) {
-        const path = paths.shift()!
-        const stat = await disk.stat(path)
-        if (stat !== null) image.set(path, stat.isDirectory ? null : disk.peek(path))
-        if (stat?.isDirectory) paths.push(...(await disk.list(path)).map((name) => `${path}/${name}`))
-      }
-      images.push(image)
-    }
+    for (const { disk } of this.simulation.hosts) images.push(await imageOf(disk))
     return images
   }
+}
+
+export function newRepository(process: SimulatedProcess): Repository {
+  return new Repository(new DirectoryStore('/backups', new MemoryFileSystem(), process))
+}
+
+/** Returns the files of a data directory. */
+export async function imageOf(disk: MemoryFileSystem): Promise<DiskImage> {
+  const image = new Map<string, Buffer | null>()
+  for (const paths = ['/data']; paths.length > 0; ) {
+    const path = paths.shift()!
+    const stat = await disk.stat(path)
+    if (stat !== null) image.set(path, stat.isDirectory ? null : disk.peek(path))
+    if (stat?.isDirectory) paths.push(...(await disk.list(path)).map((name) => `${path}/${name}`))
+  }
+  return image
 }
 
 /** Returns a new disk with the files of an image. */

@@ -16,7 +16,7 @@ import { blockPaths } from '../cluster/faults.ts'
 import { recordOf, sendBatch } from '../cluster/producers.ts'
 import { pathsOf } from '../cluster/targeted-faults.ts'
 import { Violation } from '../cluster/violation.ts'
-import { backUp, resume } from './backup-operations.ts'
+import { backUp, replaceDisks, resume } from './backup-operations.ts'
 import { fixArchive } from './operations.ts'
 import type { Site } from './site.ts'
 
@@ -53,9 +53,7 @@ export async function takeOverWithStandby(site: Site): Promise<void> {
   const isPlanned = site.chance(0.6)
   const safeUntilMs = await (isPlanned ? run.switchAsPlanned() : run.failOver())
   await run.stop()
-  const [first, ...others] = simulation.hosts
-  first!.disk = run.disk
-  for (const host of others) Object.assign(host, { disk: new MemoryFileSystem(), nodeId: null })
+  replaceDisks(simulation.hosts, run.disk)
   site.addRepository()
   site.snapshot = null
   site.needsAdoption = true

@@ -3,7 +3,7 @@ import '../../../src/broker/startup/admin-backend.ts'
 import type { Network } from '../../../src/base/network.ts'
 import type { Partition } from '../../../src/broker/partition/partition.ts'
 import { Cluster } from '../../../src/kafka-client/cluster.ts'
-import type { Link } from '../../../src/model/broker/link.ts'
+import { CLI_CLIENT_ID, type Link } from '../../../src/model/broker/link.ts'
 import { seededRandom } from '../../support/data/seeded-random.ts'
 import { MemoryNetwork } from '../../support/fakes/memory-network.ts'
 import { MirrorControl } from '../../support/fixtures/mirror-control.ts'
@@ -13,6 +13,7 @@ import { ClusterClient } from '../cluster/cluster-client.ts'
 import { unhealthyReason } from '../cluster/cluster-state.ts'
 import { EventLog } from '../cluster/event-log.ts'
 import { openSimulatedConnection } from '../cluster/simulated-connection.ts'
+import { SimulatedBucket } from '../cluster/tiered/simulated-bucket.ts'
 import { Violation } from '../cluster/violation.ts'
 
 /** The one-way delay between the clusters. */
@@ -27,11 +28,15 @@ const OPTIONS = {
   'log.cleaner.backoff.ms': '1000',
 }
 
+const ARCHIVE_OPTIONS = { 'remote.storage.url': '/archive', 'log.segment.delete.delay.ms': '500' }
+
 /** One of the two clusters. */
 export class Region {
   readonly hosts: readonly BrokerHost[]
   readonly client: ClusterClient
   readonly control: MirrorControl
+  /** The cluster's archive, or null for none. Set it before the brokers start. */
+  bucket: SimulatedBucket | null = null
 
   constructor(hosts: readonly BrokerHost[], client: ClusterClient) {
     this.hosts = hosts
@@ -73,6 +78,8 @@ export class LinkSimulation {
   readonly random: () => number
   readonly east: Region
   readonly west: Region
+  /** Whether the buckets fail some requests. */
+  isInjectingFaults = false
   readonly #hosts: BrokerHost[] = []
   readonly #clients = new Map<string, SimulatedProcess>()
   #failure: unknown = null
@@ -97,16 +104,19 @@ export class LinkSimulation {
         ...{ clock: this.clock, network: this.network, events: this.events, random: this.random, hosts },
         optionsOf: (host: BrokerHost) => ({
           ...OPTIONS,
+          ...(region.bucket && ARCHIVE_OPTIONS),
           ...(host !== members[0] && { 'peer.join': members[0]!.address }),
         }),
+        archiveStoreOf: (host: BrokerHost) => region.bucket?.storeOf(host),
         machineAt: (hostName: string) => this.#machineAt(hostName),
         outboundHttp: async () => ({ error: 'connection_refused' }) as const,
         onExit: () => {},
-        onError: (error: unknown) => this.#fail(error),
+        onError: (error: unknown) => this.fail(error),
       }
       for (let id = 1; id <= brokers; id++) members.push(new BrokerHost(`${name}${id}`, null, context))
       this.#hosts.push(...members)
-      return new Region(members, this.newClient(members))
+      const region: Region = new Region(members, this.newClient(members))
+      return region
     })
     this.east = east!
     this.west = west!
@@ -117,11 +127,27 @@ export class LinkSimulation {
       }
   }
 
+  /** Gives each cluster a bucket of its own. Call it before the brokers start. */
+  addArchives(): void {
+    const simulation = this
+    for (const region of [this.east, this.west])
+      region.bucket = new SimulatedBucket({
+        random: this.random,
+        events: this.events,
+        admin: region.client,
+        get isInjectingFaults() {
+          return simulation.isInjectingFaults
+        },
+        countEvent() {},
+      })
+  }
+
   #machineAt(hostName: string): string | undefined {
     return this.#hosts.find((host) => host.hostName === hostName)?.name
   }
 
-  #fail(error: unknown): void {
+  /** Fails the run. Only the first error is retained. */
+  fail(error: unknown): void {
     this.#failure ??= error
   }
 
@@ -150,6 +176,7 @@ export class LinkSimulation {
     const cluster = await Cluster.open({
       bootstrap: hosts.map(({ hostName }) => ({ host: hostName, port: 9092 })),
       environment: this.east.client.process,
+      clientId: CLI_CLIENT_ID,
       open: (options) => openSimulatedConnection(this.#networkOf('client0'), options),
     })
     return command(cluster).finally(() => cluster.close())
@@ -168,7 +195,7 @@ export class LinkSimulation {
   /** Advances time until `work` completes. @throws the first error of a broker or of `work` */
   async run(work: () => Promise<unknown>, msMax = STEP_MS_MAX): Promise<void> {
     let isDone = false
-    const onRejection = (error: unknown): void => this.#fail(error)
+    const onRejection = (error: unknown): void => this.fail(error)
     process.on('unhandledRejection', onRejection)
     work().then(() => {
       isDone = true

@@ -1,28 +1,15 @@
 import type { Partition } from '../../../../src/broker/partition/partition.ts'
 import { fetchCommittedOffsets } from '../../../../src/kafka-client/consume/committed-offsets.ts'
-import { AbortedTransactionFilter } from '../../../../src/protocol/aborted-transaction-filter.ts'
-import { decodeRecords } from '../../../../src/protocol/records.ts'
-import { batchesOf } from '../../../support/fixtures/mirror-control.ts'
+import type { PartitionAddress } from '../../cluster/cluster-client.ts'
 import { Violation } from '../../cluster/violation.ts'
 import type { Region } from '../../links/link-simulation.ts'
+import { pairName } from '../feature-pairs.ts'
+import { type Entry, nameOf, readRecords } from './model.ts'
 import type { Pair } from './pair.ts'
 
 export const GROUPS = ['billing', 'reports']
 /** A link that reports a lag of 0 records must have heard from its source within this time. */
 const CONTACT_MS_MAX = 10_000
-
-/** Returns the records of a replica that a `read_committed` consumer gets. */
-export async function recordsOf({ log, topic, index }: Partition) {
-  const filter = new AbortedTransactionFilter(log.abortedTransactionsBetween(log.startOffset, log.endOffset))
-  return (await batchesOf(log))
-    .filter((batch) => filter.accepts(batch, 0))
-    .flatMap((batch) => decodeRecords(batch))
-    .map(({ offset, key, value, timestamp }) => ({
-      id: `${key} at offset ${offset} of ${topic}-${index} from ${timestamp}`,
-      ...{ offset, timestamp, key: String(key) },
-      value: value?.toString('latin1', 0, 20) ?? null,
-    }))
-}
 
 /** Checks that a failover now would lose no more than `link describe` says. */
 export async function checkFigure(pair: Pair): Promise<void> {
@@ -63,37 +50,57 @@ export async function offsetsOf(pair: Pair, region: Region, group: string): Prom
   return offsets.map(({ topic, partition, offset }) => `${topic}-${partition}@${offset}`).sort()
 }
 
+/** Waits until a partition has a leader, and can be read. */
+export async function readLeader(pair: Pair, region: Region, address: PartitionAddress) {
+  let found: { leader: Partition; records: Entry[] } | undefined
+  await pair.eventually(async () => {
+    const leader = region.leader(address.topic, address.partition)
+    const records = leader && (await readRecords(leader))
+    if (!records) return `${nameOf(address)} cannot be read in the ${pair.roleOf(region)}`
+    found = { leader, records }
+    return null
+  })
+  return found!
+}
+
+/** Resolves to how a consumer of the mirror sees other records than one of the source, or to null. */
+export async function findDifference(pair: Pair, address: PartitionAddress): Promise<string | null> {
+  const { leader: source, records: theirs } = await readLeader(pair, pair.source, address)
+  const { leader: mirror, records: ours } = await readLeader(pair, pair.mirror, address)
+  const model = pair.modelOf(address)
+  const { retentionMs, hasDeletePolicy, isCompacted } = mirror.config
+  const expiredMs =
+    hasDeletePolicy && retentionMs >= 0 ? pair.source.client.process.wallMs() - retentionMs : 0
+  const isKept = (entry: Entry) => !pair.erasable.has(entry.id) && !model.isGivenUp(entry)
+  const isCompared = ({ offset, timestamp }: Entry) =>
+    offset >= source.startOffset && (offset >= mirror.startOffset || timestamp > expiredMs)
+  const textOf = (records: Entry[], isLatestOnly: boolean) =>
+    (isLatestOnly ? [...new Map(records.map((one) => [one.key, one])).values()] : records)
+      .filter((one) => isCompared(one) && !(isLatestOnly && one.value === null))
+      .map(({ offset, key, value }) => `${key}=${value} at offset ${offset}`)
+  const findExtra = (a: Entry[], b: Entry[], isLatestOnly: boolean, verb: string) => {
+    const all = new Set(textOf(b.filter(isKept), isLatestOnly))
+    const extra = textOf(a.filter(isKept), isLatestOnly).find((text) => !all.has(text))
+    return extra === undefined ? null : `${verb} ${extra}`
+  }
+  return (
+    findExtra(ours, theirs, pair.topics.get(address.topic)!.wasCompacted, 'has') ??
+    findExtra(theirs, ours, isCompacted, 'lacks') ??
+    (mirror.log.endOffset === source.log.endOffset ? null : `ends at offset ${mirror.log.endOffset}`)
+  )
+}
+
 /** Checks the promise of a planned promotion. Call it at once, because retention and compaction continue on both sides. */
 export async function checkEqual(pair: Pair): Promise<void> {
-  for (const { topic, partition } of pair.addresses) {
-    let replicas: (Partition | undefined)[] = []
-    await pair.eventually(async () => {
-      replicas = [pair.source, pair.mirror].map((region) => region.leader(topic, partition))
-      return replicas.includes(undefined) ? `${topic}-${partition} is missing after the promotion` : null
-    })
-    const [source, mirror] = replicas as [Partition, Partition]
-    const name = `${topic}-${partition}`
-    const keptIn = async (replica: Partition) =>
-      (await recordsOf(replica)).filter(({ id }) => !pair.erasable.has(id))
-    const [theirs, ours] = [await keptIn(source), await keptIn(mirror)]
-    const { retentionMs, hasDeletePolicy, isCompacted } = mirror.config
-    const expiredMs =
-      hasDeletePolicy && retentionMs >= 0 ? pair.source.client.process.wallMs() - retentionMs : 0
-    const isCompared = ({ offset, timestamp }: (typeof ours)[number]) =>
-      offset >= source.startOffset && (offset >= mirror.startOffset || timestamp > expiredMs)
-    const textOf = (records: typeof ours, isLatestOnly: boolean) =>
-      (isLatestOnly ? [...new Map(records.map((one) => [one.key, one])).values()] : records)
-        .filter((one) => isCompared(one) && !(isLatestOnly && one.value === null))
-        .map(({ offset, key, value }) => `${key}=${value} at offset ${offset}`)
-    const checkSubset = (a: typeof ours, b: typeof ours, isLatestOnly: boolean, verb: string) => {
-      const all = new Set(textOf(b, isLatestOnly))
-      const extra = textOf(a, isLatestOnly).find((text) => !all.has(text))
-      if (extra !== undefined) throw new Violation(`the promoted ${name} ${verb} ${extra}, unlike its source`)
+  for (const address of pair.addresses) {
+    const difference = await findDifference(pair, address)
+    if (difference !== null)
+      throw new Violation(`the promoted ${nameOf(address)} ${difference}, unlike its source`)
+    for (const region of [pair.source, pair.mirror]) {
+      const leader = region.leader(address.topic, address.partition)
+      if (leader && leader.startOffset < leader.log.startOffset)
+        pair.count(pairName('links', 'tiering', pair.roleOf(region)))
     }
-    checkSubset(ours, theirs, pair.topics.get(topic)!.wasCompacted, 'has')
-    checkSubset(theirs, ours, isCompacted, 'lacks')
-    if (mirror.log.endOffset !== source.log.endOffset)
-      throw new Violation(`the promoted ${name} ends at offset ${mirror.log.endOffset}, unlike its source`)
   }
   for (const group of GROUPS) {
     const [theirs, ours] = [

@@ -6,6 +6,7 @@ import { nullIfNoResponse, type PartitionAddress } from '../../cluster/cluster-c
 import { isRetriable, sendBatch, sequenceKey } from '../../cluster/producers.ts'
 import { TransactionalProducer } from '../../cluster/transactional-producer.ts'
 import { Violation } from '../../cluster/violation.ts'
+import { type Entry, entryOf } from './model.ts'
 import type { Pair } from './pair.ts'
 
 export const KEYS = ['ann', 'bob', 'eve', 'joe', 'kim', 'lee']
@@ -112,9 +113,16 @@ export class Clients {
         this.#idle.push(producer)
         if (source !== pair.source) return
         pair.acknowledged.push({ ...address, offset: response.baseOffset, atMs: pair.nowMs })
+        this.#remember(address, response.baseOffset, record)
         return this.#checkStored(address, response.baseOffset, record)
       }
     }
+  }
+
+  #remember(address: PartitionAddress, offset: number, record: RecordInput): Entry {
+    const entry = entryOf(address, { ...record, offset })
+    this.#pair.modelOf(address).written.set(offset, entry)
+    return entry
   }
 
   async #checkStored({ topic, partition }: PartitionAddress, offset: number, { value }: RecordInput) {
@@ -140,13 +148,19 @@ export class Clients {
     this.#transactional.set(key, producer)
     this.#busyIds.add(key)
     const written: (PartitionAddress & { offset: number })[] = []
-    const writes = addresses.map((address) => ({
-      address,
-      records: [this.newRecord()],
-      onAcknowledged: (offset: number) => written.push({ ...address, offset }),
-    }))
+    const entries: Entry[] = []
+    const writes = addresses.map((address) => {
+      const record = this.newRecord()
+      const onAcknowledged = (offset: number) => {
+        written.push({ ...address, offset })
+        if (source !== pair.source) return
+        entries.push(Object.assign(this.#remember(address, offset, record), { isAborted: !isCommit }))
+      }
+      return { address, records: [record], onAcknowledged }
+    })
     const run = async () => {
       const outcome = await producer.run(writes, isCommit, openMs)
+      for (const entry of entries) entry.isAborted = outcome === 'aborted'
       if (outcome === 'committed' && source === pair.source)
         pair.acknowledged.push(...written.map((one) => ({ ...one, atMs: pair.nowMs })))
       await producer.initialize()
@@ -171,6 +185,8 @@ export class Clients {
     const response = await this.#track(
       sendBatch(pair.source.client, address, encodeBatch({ records: [unusual] })),
     )
-    if (response?.errorCode === ERROR_CODES.NONE && pair.chance(0.5)) await set(null)
+    if (response?.errorCode !== ERROR_CODES.NONE) return
+    this.#remember(address, response.baseOffset, unusual)
+    if (pair.chance(0.5)) await set(null)
   }
 }

@@ -18,7 +18,7 @@ const CONFIG_VALUES: Readonly<Record<string, readonly string[]>> = {
   'delete.retention.ms': ['500', '86400000'],
 }
 
-const endOf = (region: Region, { topic, partition }: PartitionAddress) =>
+export const endOf = (region: Region, { topic, partition }: PartitionAddress) =>
   region.leader(topic, partition)?.replica.lastStableOffset ?? 0
 
 export const ignoring =
@@ -27,8 +27,12 @@ export const ignoring =
     if (!isKafkaError(error, ...names)) throw error
   }
 
-export async function createTopic(pair: Pair, name: string): Promise<void> {
-  const drawn = Object.entries(CONFIG_VALUES).map(([config, values]) => [config, pair.pick(values)] as const)
+/** @param mayCompact False keeps the topic eligible for tiering. */
+export async function createTopic(pair: Pair, name: string, mayCompact = true): Promise<void> {
+  const drawn = Object.entries(CONFIG_VALUES).map(([config, values]) => {
+    const allowed = values.filter((value) => mayCompact || !value.includes('compact'))
+    return [config, pair.pick(allowed)] as const
+  })
   const configs = { 'segment.ms': '1000', 'min.cleanable.dirty.ratio': '0.01', ...Object.fromEntries(drawn) }
   await pair.kafka(pair.source, `create ${name} with ${drawn.join(' ')}`, (cluster) =>
     ensureTopic(cluster, { name, partitions: 1, configs }),
@@ -37,17 +41,36 @@ export async function createTopic(pair: Pair, name: string): Promise<void> {
     name,
     partitionCount: 1,
     wasCompacted: String(drawn).includes('compact'),
-    backlogEnds: [],
+    wasTiered: false,
   })
   pair.reservedNames.add(name)
 }
 
-export async function configure(pair: Pair, topic: TopicModel): Promise<void> {
+function drawConfig(pair: Pair): [name: string, value: string] {
   const [name, values] = pair.pick(Object.entries(CONFIG_VALUES))
-  const value = pair.pick(values)
+  return [name, pair.pick(values)]
+}
+
+export async function configure(
+  pair: Pair,
+  topic: TopicModel,
+  [name, value] = drawConfig(pair),
+): Promise<void> {
+  if (topic.wasTiered && value.includes('compact')) return
   topic.wasCompacted ||= value.includes('compact')
   await pair.kafka(pair.source, `set ${name} of ${topic.name} to ${value}`, (cluster) =>
     alterConfigs(cluster, { kind: 'topic', name: topic.name }, new Map([[name, value]])),
+  )
+}
+
+/** Turns on tiering in one cluster. A link does not copy that config. */
+export async function turnTieringOn(pair: Pair, region: Region, topic: TopicModel): Promise<void> {
+  const { name } = topic
+  if (topic.wasCompacted || region.leader(name) === undefined) return
+  topic.wasTiered = true
+  const configs = new Map(Object.entries({ 'remote.storage.enable': 'true', 'local.retention.bytes': '0' }))
+  await pair.kafka(region, `turn on tiering for ${name}`, (cluster) =>
+    alterConfigs(cluster, { kind: 'topic', name }, configs),
   )
 }
 
@@ -127,29 +150,10 @@ export async function setThrottle(pair: Pair, bytesPerSecondMax: number): Promis
   await pair.persist('throttle the link', () => pair.save({ bytesPerSecondMax }))
 }
 
-/** Notes that the mirror of a topic starts over. */
+/** Notes that the mirror of a topic is about to start over. */
 export function noteBacklog(pair: Pair, topic: TopicModel): void {
-  topic.backlogEnds = Array.from({ length: topic.partitionCount }, (_, partition) =>
-    endOf(pair.source, { topic: topic.name, partition }),
-  )
-}
-
-export async function copyAgain(pair: Pair, topic: TopicModel, partition: number): Promise<void> {
-  pair.log(`copy ${topic.name}-${partition} again`)
-  const backlogEnds = [...topic.backlogEnds]
-  backlogEnds[partition] = endOf(pair.source, { topic: topic.name, partition })
-  const repair = {
-    name: LINK,
-    action: 'copy_again',
-    topics: [topic.name],
-    partitions: [partition],
-    isErasedAtSource: false,
-  } as const
-  const result = await pair.attempt(pair.onLinks((client) => client.call('repair', repair)))
-  if (result instanceof Error) return pair.log(`the command failed: ${result.message}`)
-  topic.backlogEnds = backlogEnds
-  // Every broker needs a moment to replace its replica.
-  await pair.sleep(200)
+  for (const address of pair.addresses)
+    if (address.topic === topic.name) pair.modelOf(address).backlogEnd = endOf(pair.source, address)
 }
 
 export async function deleteMirror(pair: Pair, topic: TopicModel): Promise<void> {
@@ -161,6 +165,7 @@ export async function deleteMirror(pair: Pair, topic: TopicModel): Promise<void>
     deleteTopic(cluster, name).catch(ignoring('UNKNOWN_TOPIC_OR_PARTITION')),
   )
   await pair.sleep(200)
+  for (const address of pair.addresses) if (address.topic === name) pair.modelOf(address).onNewCopy()
   pair.reservedNames.add(name)
 }
 
@@ -173,7 +178,10 @@ export async function write(pair: Pair, clients: Clients, address: PartitionAddr
   }
 }
 
-/** Kills or isolates a broker, or cuts the network between the clusters. The fault lasts into the next operations. */
+/**
+ * Kills or isolates a broker, or cuts the network between the clusters. The fault lasts into the next operations,
+ * and the buckets fail some requests meanwhile.
+ */
 export function startFault(pair: Pair): void {
   const { network, east, west } = pair.simulation
   const hosts = [...east.hosts, ...west.hosts]
@@ -193,7 +201,10 @@ export function startFault(pair: Pair): void {
   const undo = () => {
     for (const [from, to] of pairs) network.unblock(from, to)
     if (host.state === 'down') host.start()
+    pair.simulation.isInjectingFaults = pair.undos.size > 0
+    for (const { bucket } of [east, west]) bucket!.restore()
   }
+  pair.simulation.isInjectingFaults = true
   pair.undos.add(undo)
   const durationMs = pair.simulation.random() * FAULT_MS_MAX * (kind === 'cut' ? 4 : 1)
   void pair.sleep(durationMs).then(() => pair.undos.delete(undo) && undo())

@@ -1,32 +1,42 @@
 import { AssertionError } from '../../../../src/base/assert.ts'
+import { getOrCreate } from '../../../../src/base/collections.ts'
 import { withTimeout } from '../../../../src/base/timing.ts'
 import { linkOf } from '../../../../src/broker/metadata/links.ts'
 import type { LinkClient } from '../../../../src/broker/mirror/control/link-client.ts'
 import { describeLink } from '../../../../src/broker/mirror/control/link-status.ts'
+import type { Broker } from '../../../../src/broker/startup/broker.ts'
 import type { Cluster } from '../../../../src/kafka-client/cluster.ts'
 import type { Link } from '../../../../src/model/broker/link.ts'
 import type { PartitionAddress } from '../../cluster/cluster-client.ts'
 import { Violation } from '../../cluster/violation.ts'
 import type { LinkSimulation, Region } from '../../links/link-simulation.ts'
+import { nameOf, PartitionModel } from './model.ts'
 
 export const LINK = 'link'
+/** The target of topic recoveries, which the link excludes. */
+export const RECOVERED_PREFIX = 'recovered-'
 const POLL_MS = 500
 const CALL_MS_MAX = 40_000
 const SETTLE_MS_MAX = 180_000
 
-/** The operator's knowledge of a topic of the source. The source's log is the model of its records. */
+/** The operator's knowledge of a topic of the source. */
 export interface TopicModel {
   readonly name: string
   partitionCount: number
   wasCompacted: boolean
-  /** By partition, an end offset of the source from before the mirror was created. Below it, a mirror has never caught up. */
-  backlogEnds: readonly number[]
+  /** Whether either cluster has ever tiered the topic, which can then not be compacted. */
+  wasTiered: boolean
 }
 
 /** A record that the current source has acknowledged. */
 interface Acknowledged extends PartitionAddress {
   readonly offset: number
   readonly atMs: number
+}
+
+/** Returns whether an error shows a bug, and is not the failure of a command. */
+export function isBug(error: unknown): boolean {
+  return [Violation, AssertionError, TypeError, RangeError].some((type) => error instanceof type)
 }
 
 /** Two clusters with a link between them, whose direction changes with every switch. */
@@ -45,6 +55,15 @@ export class Pair {
   readonly erasable = new Set<string>()
   /** The records that must leave both clusters. A failover can lose a request before the link has copied it. */
   readonly erased = new Set<string>()
+  /** By request ID, the key, and the values that the source had acknowledged for it when the request was made. */
+  readonly erasures = new Map<string, { readonly key: string; readonly values: Set<string> }>()
+  /** Whether the run has the operation `erase`. Other operations then erase keys between their steps. */
+  usesErasure = false
+  /** Whether the mirror's cluster is fenced for a failback. */
+  isMirrorFenced = false
+  /** The operations, rare events and pairs of features of the run. */
+  readonly counts: Record<string, number> = {}
+  readonly #partitions = new Map<string, PartitionModel>()
   /** False between the removal of a link and the addition of the next. */
   isLinked = false
   /** Ends the faults that are in progress. */
@@ -64,6 +83,24 @@ export class Pair {
     return [...this.topics.values()].flatMap(({ name, partitionCount }) =>
       Array.from({ length: partitionCount }, (_, partition) => ({ topic: name, partition })),
     )
+  }
+
+  /** Whether no fault is in progress, and all brokers run. */
+  get isHealthy(): boolean {
+    const hosts = [...this.source.hosts, ...this.mirror.hosts]
+    return this.undos.size === 0 && hosts.every(({ broker }) => broker !== null)
+  }
+
+  modelOf(address: PartitionAddress): PartitionModel {
+    return getOrCreate(this.#partitions, nameOf(address), () => new PartitionModel())
+  }
+
+  count(name: string): void {
+    this.counts[name] = (this.counts[name] ?? 0) + 1
+  }
+
+  roleOf(region: Region): 'source' | 'mirror' {
+    return region === this.source ? 'source' : 'mirror'
   }
 
   log(message: string): void {
@@ -111,24 +148,30 @@ export class Pair {
   attempt<Result>(command: Promise<Result>): Promise<Result | Error> {
     const timeout = new Error('the command timed out')
     return withTimeout(this.source.client.process, CALL_MS_MAX, command, timeout).catch((error: Error) => {
-      if ([Violation, AssertionError, TypeError, RangeError].some((type) => error instanceof type))
-        throw error
+      if (isBug(error)) throw error
       return error
     })
   }
 
   /** Repeats a command of the production Kafka client until it succeeds. */
   kafka<Result>(region: Region, description: string, command: (cluster: Cluster) => Promise<Result>) {
-    if (!description.startsWith('read '))
-      this.log(`${region === this.source ? 'source' : 'mirror'}: ${description}`)
+    if (!description.startsWith('read ')) this.log(`${this.roleOf(region)}: ${description}`)
     return this.persist(description, () => this.simulation.withCluster(region, command))
   }
 
-  /** Runs the work of an HTTP route on a broker of the mirror. */
-  async onLinks<Result>(work: (client: LinkClient, link: Link | null) => Promise<Result>): Promise<Result> {
-    const { broker } = this.pick(this.mirror.hosts)
+  /** Runs the work of an HTTP route on any broker. */
+  async onBroker<Result>(region: Region, work: (broker: Broker) => Promise<Result>): Promise<Result> {
+    const { broker } = this.pick(region.hosts)
     if (broker === null) throw new Error('the broker is down')
-    const client = await broker.links.load()
+    return work(broker)
+  }
+
+  /** Runs the work of an HTTP route for links on any broker of a cluster. */
+  async onLinks<Result>(
+    work: (client: LinkClient, link: Link | null) => Promise<Result>,
+    region = this.mirror,
+  ): Promise<Result> {
+    const client = await this.onBroker(region, ({ links }) => links.load())
     if (!(await client.context.metadata.barrier.pass())) throw new Error('there is no controller')
     return work(client, linkOf(client.context.metadata.image, LINK))
   }
@@ -138,16 +181,21 @@ export class Pair {
     return this.onLinks((client, link) => describeLink(client, link!, () => true))
   }
 
-  /** Runs `link create` or `link alter`. */
-  save(fields: Partial<Link>, attaches = false): Promise<unknown> {
-    const added: Link = {
+  /** The link as the operator adds it. */
+  get definition(): Link {
+    return {
       ...{ name: LINK, sourceClusterId: '', topics: ['*'], prefix: '', groups: ['*'] },
       ...{ copiesAcls: false, isPaused: false },
+      excludedTopics: [`${RECOVERED_PREFIX}*`],
       bootstrap: this.source.hosts.map(({ hostName }) => `${hostName}:9092`),
     }
+  }
+
+  /** Runs `link create` or `link alter`. */
+  save(fields: Partial<Link>, attaches = false): Promise<unknown> {
     return this.onLinks((client, previous) =>
       client.call('save', {
-        link: { ...(previous ?? added), ...fields },
+        link: { ...(previous ?? this.definition), ...fields },
         previous,
         attaches,
         hasSecret: false,

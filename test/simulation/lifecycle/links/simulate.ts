@@ -4,11 +4,13 @@ import { loadCompression } from '../../../../src/protocol/compression.ts'
 import { seededRandom } from '../../../support/data/seeded-random.ts'
 import type { PartitionAddress } from '../../cluster/cluster-client.ts'
 import { LinkSimulation } from '../../links/link-simulation.ts'
+import { recoverFromMirror, replaceCluster } from './backups.ts'
 import { checkFigure, checkNames, GROUPS } from './checks.ts'
 import { Clients } from './clients.ts'
-import { erase } from './erasure.ts'
+import { checkGone, doneRequests, erase, watchReports } from './erasure.ts'
 import * as operations from './operations.ts'
 import { Pair, type TopicModel } from './pair.ts'
+import { copyAgain, damageMirror, missRecords, Stops } from './stops.ts'
 import { failOver, heal, promote } from './switches.ts'
 
 const RUN_MS_MAX = 3_600_000
@@ -19,6 +21,7 @@ const PARTITIONS_MAX = 3
 interface Step {
   readonly pair: Pair
   readonly clients: Clients
+  readonly stops: Stops
   readonly topic: TopicModel
   readonly address: PartitionAddress
 }
@@ -43,7 +46,7 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
   load: operation(2, null, ({ pair, clients }) => {
     clients.loadPauseMs = pair.pick([null, 300, 1_000])
   }),
-  heal: operation(1.5, null, ({ pair }) => heal(pair)),
+  heal: operation(1.5, null, ({ pair, stops }) => heal(pair, stops)),
   create: operation(
     1,
     0.4,
@@ -71,13 +74,26 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
   pause: operation(3, 0.6, ({ pair }) => operations.setPaused(pair, pair.chance(0.6))),
   throttle: operation(2, 0.4, ({ pair }) => operations.setThrottle(pair, pair.pick([20, 100, 1e6]))),
   'delete-mirror': operation(1, 0.3, ({ pair, topic }) => operations.deleteMirror(pair, topic)),
-  'copy-again': operation(1, 0.3, ({ pair, topic, address }) =>
-    operations.copyAgain(pair, topic, address.partition),
+  'copy-again': operation(1, 0.3, ({ pair, address }) => copyAgain(pair, address)),
+  damage: operation(1, 0.3, ({ pair, address }) => damageMirror(pair, address)),
+  'miss-records': operation(0.7, 0.3, async ({ pair, clients, stops, address }) => {
+    // A harmless gap must not stop a mirror, also after an accepted one.
+    for (const hasTombstone of [true, false]) {
+      await missRecords(pair, clients, address, hasTombstone)
+      await heal(pair, stops)
+    }
+  }),
+  'accept-gap': operation(0, 0.6, () => {}),
+  erase: operation(1.5, 0.4, ({ pair }) => erase(pair)),
+  'tiering-on': operation(3, 0.35, ({ pair, topic }) =>
+    operations.turnTieringOn(pair, pair.pick([pair.source, pair.mirror]), topic),
   ),
-  erase: operation(1.5, 0.3, ({ pair }) => erase(pair)),
+  restore: operation(0.7, 0.3, ({ pair, clients }) => replaceCluster(pair, clients, 'recovery')),
+  standby: operation(0.7, 0.3, ({ pair, clients }) => replaceCluster(pair, clients, 'standby')),
+  recover: operation(1, 0.3, ({ pair, topic }) => recoverFromMirror(pair, topic)),
   'auto-create': operation(0, 0.5, () => {}),
   figure: operation(0, 0.8, () => {}),
-  promote: operation(1, 0.6, ({ pair, clients }) => promote(pair, clients)),
+  promote: operation(1, 0.6, ({ pair, clients, stops }) => promote(pair, clients, stops)),
   failover: operation(1, 0.4, ({ pair, clients }) => failOver(pair, clients)),
 }
 
@@ -100,12 +116,13 @@ export async function simulateLinks(seed: number, run: LinkRunOptions) {
     null,
     run.print,
   )
-  const counts: Record<string, number> = {}
-  await simulation.run(() => operate(new Pair(simulation), run, counts), RUN_MS_MAX)
-  return { digest: simulation.events.digest(), counts }
+  simulation.addArchives()
+  const pair = new Pair(simulation)
+  await simulation.run(() => operate(pair, run), RUN_MS_MAX)
+  return { digest: simulation.events.digest(), counts: pair.counts }
 }
 
-async function operate(pair: Pair, { steps, only }: LinkRunOptions, counts: Record<string, number>) {
+async function operate(pair: Pair, { steps, only }: LinkRunOptions) {
   const clients = new Clients(pair)
   const drawn = Object.entries(OPERATIONS).flatMap(([label, { weight, share, run }]) =>
     share === undefined || (only?.includes(label) ?? pair.chance(share))
@@ -114,13 +131,17 @@ async function operate(pair: Pair, { steps, only }: LinkRunOptions, counts: Reco
   )
   const has = (name: string) => drawn.some(({ label }) => label === name)
   const faultProbability = pair.pick([0, 0.1, 0.25])
+  pair.usesErasure = has('erase')
+  const stops = new Stops(pair, has('accept-gap'))
   await pair.endFaults()
-  await operations.createTopic(pair, NAMES[0]!)
+  await operations.createTopic(pair, NAMES[0]!, !has('tiering-on'))
   clients.loadPauseMs = pair.pick([null, 300, 1_000])
   await pair.sleep(pair.pick([0, 25_000]))
   operations.noteBacklog(pair, pair.topics.get(NAMES[0]!)!)
   await pair.persist('add the link', () => pair.save(has('throttle') ? { bytesPerSecondMax: 100 } : {}))
   pair.isLinked = true
+  for (const watching of [stops.watch(), watchReports(pair)])
+    watching.catch((error: unknown) => pair.simulation.fail(error))
   if (has('auto-create')) void clients.createTopicsAutomatically()
   for (let step = 0; step < steps; step++) {
     let choice = pair.simulation.random() * sumBy(drawn, ({ weight }) => weight)
@@ -130,11 +151,12 @@ async function operate(pair: Pair, { steps, only }: LinkRunOptions, counts: Reco
     })!
     if (pair.chance(faultProbability)) operations.startFault(pair)
     const address = pair.pick(pair.addresses)
-    await run({ pair, clients, address, topic: pair.topics.get(address.topic)! })
+    await run({ pair, clients, stops, address, topic: pair.topics.get(address.topic)! })
     checkNames(pair)
     if (has('figure')) await checkFigure(pair)
-    counts[label] = (counts[label] ?? 0) + 1
+    for (const region of [pair.source, pair.mirror]) await checkGone(pair, region, doneRequests(pair, region))
+    pair.count(label)
   }
-  await promote(pair, clients)
-  await heal(pair)
+  await promote(pair, clients, stops)
+  await heal(pair, stops)
 }
