@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
 import { alterConfigs } from '../../../src/kafka-client/admin/config-admin.ts'
 import { openNegotiated } from '../../../src/kafka-client/connection/version-negotiation.ts'
 import { Producer } from '../../../src/kafka-client/produce/producer.ts'
@@ -21,7 +21,7 @@ interface Exchange {
     topics?: { partitions?: { fetchOffset: number }[] }[]
   }
   readonly response: {
-    topics: { partitions: { offset: number; replicaNodes: number[] }[] }[]
+    topics: { name: string; partitions: { offset: number; replicaNodes: number[] }[] }[]
     responses: { partitions: { records: Buffer }[] }[]
   }
 }
@@ -178,6 +178,40 @@ describe('link verify', () => {
     expect(await b.link('verify l')).toMatchObject({ exitCode: 0 })
   })
 
+  it('allows for an erasure that begins during the comparison', async () => {
+    let [isReading, isErased] = [false, false]
+    const [, b] = await startPair({}, (exchange) => {
+      if (!isComparisonRead(exchange)) return
+      isReading = true
+      return eventually(async () => expect(isErased).toBe(true))
+    })
+    const verifying = b.link('verify l')
+    await eventually(async () => expect(isReading).toBe(true))
+    await b.api.call('POST', '/v1/erasures', { confirm: true, keys: ['k'] })
+    const { log } = b.api.brokers[0]!.broker.mirrors.dependencies.registry.get('orders', 0)!
+    await eventually(async () => expect(batchRecordCount((await batchesOf(log))[0]!, 0)).toBe(0))
+    isErased = true
+    expect(await verifying).toMatchObject(success(/compared 1 partition/))
+  })
+
+  it('ends while the copy needs only half of the throttle', async () => {
+    const [a, b] = await startPair({ 'segment.ms': '604800000' })
+    await b.link('alter l --throttle 100KB')
+    const producer = new Producer(a.kafka, {})
+    const send = () => producer.send('orders', { value: Buffer.alloc(28_000) })
+    await send()
+    const timer = setInterval(send, 550)
+    onTestFinished(() => {
+      clearInterval(timer)
+      return producer.close()
+    })
+    await b.expectStatus({ state: 'mirroring', lag_records: 0 })
+    await eventually(async () => {
+      const { body } = await b.api.call('POST', '/v1/links/l/verify', { max_age_ms: 600_000 })
+      expect(body).toMatchObject({ is_complete: true })
+    })
+  })
+
   it('finds a record that the source returns differently', async () => {
     let isSwapped = false
     const [a, b] = await startPair({}, (exchange) => {
@@ -214,6 +248,29 @@ describe('link verify after a promotion', () => {
     const topics = [{ name: 'orders', partitions: [{ partitionIndex: 0, offset: 5 }] }]
     await a.kafka.sendToAny('DeleteRecords', { timeoutMs: 5_000, topics })
     expect(await b.link('verify l')).toMatchObject({ exitCode: 0 })
+  })
+
+  it.fails('does not succeed for a topic that was never mirrored, and was created here', async () => {
+    const [a, b] = await startPair()
+    await b.link('pause l')
+    await a.create('late', 3)
+    await b.link('failover l')
+    await b.create('late', 1)
+    expect(await b.link('verify l')).toMatchObject({ exitCode: 1 })
+  })
+
+  it('names a promoted topic that the source no longer shows', async () => {
+    let isHidden = false
+    const [a, b] = await startPair({}, ({ api, response }) => {
+      if (api === 'Metadata' && isHidden)
+        response.topics = response.topics.filter(({ name }) => name !== 'orders')
+    })
+    await a.create('other', 1)
+    await eventually(async () => expect(await b.topics()).toContain('other'))
+    await b.link(PROMOTE)
+    // Kafka leaves out the topics that the user may not describe.
+    isHidden = true
+    expect(await b.link('verify l --topics orders,other')).toMatchObject(failure(/topic orders/))
   })
 
   it.each([0, 1])('allows for compaction and erasure in cluster %i', async (index) => {

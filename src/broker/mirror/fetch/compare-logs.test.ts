@@ -163,3 +163,40 @@ it('agrees with the latest values of random logs whose keys do not fit into its 
   }
   expect(verdicts.size).toBe(2)
 })
+
+it.each<[string, Entry[], Entry[]]>([
+  ['source', [null, null], [OLD!, TOMBSTONE!]],
+  ['mirror', [OLD!, TOMBSTONE!], [null, null]],
+])('allows a tombstone after an excepted record, which the %s has purged', async (_, source, mirror) => {
+  const isExcepted = ({ offset }: { offset: number }) => offset === 0
+  expect(await compare(source, mirror, { isExcepted })).toBeNull()
+})
+
+it('finds a key that one log has written again after an excepted record', async () => {
+  const isExcepted = ({ offset }: { offset: number }) => offset === 0
+  expect(await compare([null, NEW!], [OLD!, null], { isExcepted })).not.toBeNull()
+  expect(await compare([null, null], [OLD!, NEW!], { isExcepted })).not.toBeNull()
+  // The source keeps the value at offset 0, and the mirror has deleted the key.
+  const isSecond = ({ offset }: { offset: number }) => offset === 1
+  expect(await compare([OLD!, null, null], [OLD!, NEW!, TOMBSTONE!], { isExcepted: isSecond })).not.toBeNull()
+})
+
+it.fails("does not excuse a key that the mirror has lost by the source's compaction", async () => {
+  const [source, mirror]: Entry[][] = [[OLD!, null, ['other', 'v']], [null]]
+  const ends = () => ({ source: 3, mirror: 1 })
+  expect((await compare(source!, mirror!, { ends, catchUp: async () => 1 }))!.isExcused).toBeUndefined()
+})
+
+it('yields to the event loop within a large batch beyond the switch', async () => {
+  const count = 10_000
+  const records = Array.from({ length: count }, () => ({ timestamp: 1, key: Buffer.from('x'), value: null }))
+  const bytes = Buffer.concat([emptyBatch(0, 1, 0), encodeBatch({ baseOffset: 1, records })])
+  let clockReads = 0
+  await compare([OLD!], [], {
+    mirror: { read: async () => ({ bytes, aborted: null }) },
+    environment: { ...systemEnvironment, monotonicMs: () => Math.min(0, clockReads++) },
+    ends: () => ({ source: 1, mirror: 1 + count }),
+    catchUp: async () => 1,
+  })
+  expect(clockReads).toBeGreaterThan(count)
+})
