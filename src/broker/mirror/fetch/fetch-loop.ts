@@ -87,7 +87,8 @@ export class FetchLoop {
     }
     const starting = ready.filter(({ fetchOffset }) => fetchOffset === null)
     if (starting.length > 0) await this.#begin(connection, starting)
-    const fetching = ready.filter(({ fetchOffset }) => fetchOffset !== null)
+    // A partition that has failed to begin can already have a cursor in the loop of another broker.
+    const fetching = ready.filter((one) => this.partitions.has(one) && one.fetchOffset !== null)
     const maxWaitMs = fetching.length < this.partitions.size ? SHORT_WAIT_MS : IDLE_WAIT_MS
     const startMs = environment.monotonicMs()
     if (fetching.length > 0 && (await this.#fetch(connection, fetching, maxBytes, maxWaitMs))) return
