@@ -1,8 +1,9 @@
-import { type Uuid, uuidToString } from '../../../base/uuid.ts'
+import { uuidToString } from '../../../base/uuid.ts'
 import type { ErasedRecords } from '../../../storage/compaction/compaction-filter.ts'
 import { ErasureFilter } from '../../../storage/erasure/erasure-filter.ts'
 import { deferredErasuresOf, requireValidErasures, validErasuresOf } from '../../erasure/stored-erasure.ts'
 import type { MetadataImage } from '../../metadata/metadata-image.ts'
+import type { Partition } from '../../partition/partition.ts'
 
 /**
  * Applies the erasure requests that the cluster keeps to the records that its links fetch.
@@ -12,17 +13,16 @@ import type { MetadataImage } from '../../metadata/metadata-image.ts'
  * if the record's timestamp precedes it.
  */
 export class MirrorErasures {
-  /** Changes whenever the requests do. */
-  version = 0
   readonly #image: MetadataImage
   #filter: ErasureFilter | null = null
+  #records = new WeakMap<Partition, ErasedRecords | null>()
 
   constructor(image: MetadataImage) {
     this.#image = image
   }
 
   invalidate(): void {
-    this.version++
+    this.#records = new WeakMap()
     this.#filter = null
   }
 
@@ -31,16 +31,13 @@ export class MirrorErasures {
     requireValidErasures(this.#image)
   }
 
-  /** Returns the erased records of a partition, or null if it has none. */
-  recordsOf({
-    topic,
-    topicId,
-    index,
-  }: {
-    topic: string
-    topicId: Uuid
-    index: number
-  }): ErasedRecords | null {
+  /** Returns the erased records of a partition, or null if it has none. Do not keep the result, because requests can change. */
+  recordsOf(partition: Partition): ErasedRecords | null {
+    if (!this.#records.has(partition)) this.#records.set(partition, this.#find(partition))
+    return this.#records.get(partition) ?? null
+  }
+
+  #find({ topic, topicId, index }: Partition): ErasedRecords | null {
     const image = this.#image
     this.#filter ??= new ErasureFilter(
       [

@@ -16,7 +16,6 @@ import {
   batchRecordCount,
   emptyBatch,
 } from '../../../protocol/record-batch.ts'
-import type { ErasedRecords } from '../../../storage/compaction/compaction-filter.ts'
 import { eraseBatches } from '../../../storage/erasure/erase-records.ts'
 import { linkOf } from '../../metadata/links.ts'
 import type { Partition } from '../../partition/partition.ts'
@@ -110,8 +109,6 @@ export class MirrorPartition {
   /** The log end offset before the latest response, which must be committed before the next fetch. */
   #previousEndOffset = 0
   #isMovingStart = false
-  /** Cached by the version of the erasure requests. */
-  #erased: { readonly version: number; readonly records: ErasedRecords | null } | null = null
   /** The version of the ACLs under which the link's owner could last write. */
   #allowedVersion = -1
 
@@ -432,7 +429,7 @@ export class MirrorPartition {
     }
     const { environment, batchThreads } = this.#dependencies
     const checking = checkRecords(batch, partition.config, batchThreads)
-    const erased = this.#erasedRecords()
+    const erased = this.#erasures.recordsOf(partition)
     const isPlain =
       !isSuspect && checking === undefined && batchBaseOffset(batch, 0) >= (erased?.endOffset ?? 0)
     if (isPlain && this.#isAttached) return this.#append(batch, isVisible)
@@ -443,13 +440,6 @@ export class MirrorPartition {
       await (isSuspect ? this.#markUnverified() : this.#attach({}))
       this.#append(retained ?? batch, isVisible)
     })()
-  }
-
-  #erasedRecords(): ErasedRecords | null {
-    const { version } = this.#erasures
-    if (this.#erased?.version !== version)
-      this.#erased = { version, records: this.#erasures.recordsOf(this.partition) }
-    return this.#erased.records
   }
 
   async #markUnverified(): Promise<void> {

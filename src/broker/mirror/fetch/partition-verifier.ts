@@ -167,7 +167,6 @@ export class PartitionVerifier {
     run.endOffset = isPromoted ? Math.min(run.endOffset, sourceEnd) : await this.#catchUp(run, sourceEnd)
     const startOffset = () => Math.max(run.startOffset, partition.startOffset, sourceStart)
     const accepted = acceptedRangesOf(source.link, partition)
-    const erased = this.#erasures.recordsOf(partition)
     const readSource = async (offset: number) => {
       await throttle?.rate.wait()
       const outcome = await source
@@ -193,7 +192,9 @@ export class PartitionVerifier {
         environment: this.#environment,
         startOffset,
         isCompacted: partition.config.isCompacted,
-        isExcepted: (record) => coversRange(accepted, record.offset) || erased?.isErased(record) === true,
+        isExcepted: (record) =>
+          coversRange(accepted, record.offset) ||
+          this.#erasures.recordsOf(partition)?.isErased(record) === true,
         source: this.#withRetries(run, startOffset, readSource),
         mirror: this.#withRetries(run, startOffset, readMirror),
         catchUp: async () => (isPromoted ? run.endOffset : this.#catchUp(run, sourceEnd)),
