@@ -34,7 +34,7 @@ export interface FetchContext {
   connect(nodeId: number): Promise<Connection>
   /** Resolves to the maximum size of the next response, once the link's throttle allows a fetch. */
   admit(): Promise<number>
-  /** @param isBehind Whether the response has used most of the admitted size. */
+  /** @param isBehind Whether the response has used most of the admitted size, and the source has more. */
   onFetched(byteLength: number, isBehind: boolean): void
   /** Takes back a partition that has lost its route. */
   onFailed(partition: MirrorPartition, error: unknown): void
@@ -126,11 +126,11 @@ export class FetchLoop {
     const { outcomes } = await fetchPartitions(connection, entries, limits, { bufferPool: buffers })
     const withRecords = [...outcomes.values()].filter(({ bytes }) => bytes.length > 0)
     const fetchedBytes = sumBy(withRecords, ({ bytes }) => bytes.length)
-    this.#context.onFetched(fetchedBytes, fetchedBytes > maxBytes / 2)
     const heldBytes = withRecords[0]?.bytes.buffer.byteLength ?? 0
     memory.add(heldBytes)
     const writes: Promise<boolean>[] = []
     let hasProgress = false
+    let hasBacklog = false
     await this.#forEach(partitions, async (partition) => {
       const { fetchOffset } = partition
       const outcome = resultOf(outcomes, partition)
@@ -139,10 +139,12 @@ export class FetchLoop {
       } finally {
         if (outcome.bytes.length > 0) writes.push(whenEndReached(partition.partition, 'written'))
       }
+      hasBacklog ||= (partition.fetchOffset ?? 0) < outcome.lastStableOffset
       if (partition.fetchOffset === fetchOffset) return
       hasProgress = true
       if (this.partitions.delete(partition)) this.partitions.add(partition)
     })
+    this.#context.onFetched(fetchedBytes, hasBacklog && fetchedBytes > maxBytes / 2)
     await this.#previousWrite
     this.#previousWrite = Promise.all(writes).then((results) => {
       memory.add(-heldBytes)
