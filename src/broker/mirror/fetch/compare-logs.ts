@@ -78,10 +78,20 @@ type ShareResult = Difference | null | typeof TABLE_FULL
 const SHARED = 0
 const DELETED = 1
 const OWN = 2
+/** The log had no value, and lacks an excepted one. It equals a log that keeps that value, and one that deletes it. */
+const EXCEPTED = 3
 /** A key's state is `pass * 16 + mirror * 4 + source`. */
 const stateOf = (pass: number, mirror: number, source: number) => pass * 16 + mirror * 4 + source
-const isEqual = (state: number) =>
-  state % 16 === stateOf(0, SHARED, SHARED) || state % 16 === stateOf(0, DELETED, DELETED)
+const mirrorOf = (state: number) => (state >> 2) % 4
+const sourceOf = (state: number) => state % 4
+function isEqual(state: number): boolean {
+  const mirror = mirrorOf(state)
+  const source = sourceOf(state)
+  return mirror !== OWN && source !== OWN && (mirror === source || mirror === EXCEPTED || source === EXCEPTED)
+}
+/** Returns the latest record of a key in a log that lacks an excepted record. */
+const afterExcepted = (before: number, latest: number) =>
+  latest === SHARED && (before === DELETED || before === EXCEPTED) ? EXCEPTED : latest
 const TABLE_FULL = Symbol('the table is full')
 
 /**
@@ -240,11 +250,9 @@ class ShareComparison {
     // The last pass visits only the keys that the others have found to differ.
     if (this.#pass === PASSES_MAX - 1 && !isShared) this.#recordGap(null, record.offset)
     const latest = record.valueLength < 0 ? DELETED : isShared ? SHARED : OWN
-    const next = stateOf(
-      this.#pass,
-      ours === null && !isShared ? (state >> 2) % 4 : latest,
-      theirs === null && !isShared ? state % 4 : latest,
-    )
+    const lacking = ours === null ? mirrorOf(state) : sourceOf(state)
+    const without = isShared ? afterExcepted(lacking, latest) : lacking
+    const next = stateOf(this.#pass, ours === null ? without : latest, theirs === null ? without : latest)
     this.#unequalCount += Number(isEqual(state)) - Number(isEqual(next))
     assert(this.#unequalCount >= 0, 'a key must be unequal before it becomes equal')
     return this.#states.put(bytes, keyPosition, keyLength, next) ? null : TABLE_FULL
