@@ -182,6 +182,7 @@ class ShareComparison {
     for (; this.#unequalCount > 0; stream.advance()) {
       while (!stream.isReady(endOffset)) await stream.load(timeSlice)
       if (stream.record === null) break
+      if (timeSlice.isExpired) await timeSlice.next()
       const { bytes, keyPosition, keyLength } = stream.record
       const state = keyLength < 0 ? -1 : this.#states!.offsetOf(bytes, keyPosition, keyLength)
       if (state >> 4 !== this.#pass || isEqual(state)) continue
