@@ -143,11 +143,18 @@ export async function verifyLink(
   const groups = await sync.rounds.run(() => verifyGroups(context, link, sync, topics))
   // The round can have copied a config or an erasure request, after which a partition is compared again.
   const { problems, ...last } = await inspect()
+  const localCounts = new Map(topics.map(({ name, partitions }) => [name, partitions.length]))
   const uncovered = listed.flatMap(({ name, partitionCount }) => {
-    const count = topics.find((topic) => topic.name === name)?.partitions.length ?? 0
+    const count = localCounts.get(name) ?? 0
     const message = `only ${count} of the source's ${partitionCount} partitions could be compared`
     return count < partitionCount ? errorProblem('topic', name, message) : []
   })
+  // `unlisted` has the mirrors. A promoted topic cannot be distinguished from one that was created after the switch.
+  for (const { name, configs } of linked) {
+    if (counts.has(name) || mirrorOf(configs) !== null) continue
+    const problem = names === null ? warningProblem : errorProblem
+    unlisted.push(problem('topic', name, 'it was not compared, because the source does not list it'))
+  }
   const all = [
     ...problems,
     ...groups.problems,
