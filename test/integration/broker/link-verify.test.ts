@@ -103,6 +103,15 @@ describe('link promote', () => {
     expect(Math.min(...offsets)).toBe(5)
   })
 
+  it.fails('does not wait for the throttle of an abandoned link verify', async () => {
+    const [a, b] = await startPair({ 'segment.ms': '604800000' })
+    const producer = new Producer(a.kafka, {})
+    for (let count = 0; count < 3; count++) await producer.send('orders', { value: Buffer.alloc(100_000) })
+    await producer.close()
+    await b.api.call('POST', '/v1/links/l/verify', { max_age_ms: 600_000, bytes_per_second_max: 1_000 })
+    expect(await b.link(`${PROMOTE} --timeout 5s`)).toEqual(success(/promoted/))
+  })
+
   it('names an accepted gap, and so does a later link verify', async () => {
     const [, b] = await startPair()
     await damageMirror(b)
