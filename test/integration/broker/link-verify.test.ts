@@ -103,7 +103,7 @@ describe('link promote', () => {
     expect(Math.min(...offsets)).toBe(5)
   })
 
-  it.fails('does not wait for the throttle of an abandoned link verify', async () => {
+  it('does not wait for the throttle of an abandoned link verify', async () => {
     const [a, b] = await startPair({ 'segment.ms': '604800000' })
     const producer = new Producer(a.kafka, {})
     for (let count = 0; count < 3; count++) await producer.send('orders', { value: Buffer.alloc(100_000) })
@@ -259,7 +259,7 @@ describe('link verify after a promotion', () => {
     expect(await b.link('verify l')).toMatchObject({ exitCode: 0 })
   })
 
-  it.fails('does not succeed for a topic that was never mirrored, and was created here', async () => {
+  it('does not succeed for a topic that was never mirrored, and was created here', async () => {
     const [a, b] = await startPair()
     await b.link('pause l')
     await a.create('late', 3)

@@ -198,7 +198,7 @@ async function noteReopenedErasures(site: Site, { erasures }: Timeline, resumedM
     const { image } = (await site.brokers[0]!.erasures.load()).context.metadata
     if ((erasureOf(image, id)?.completion?.completedMs ?? resumedMs) < resumedMs) continue
     const erasedKey = written.get(values[0] ?? '')?.key
-    for (const { key, value } of written.values()) if (key === erasedKey) site.erasableIfDiscarded.add(value)
+    for (const { key, value } of written.values()) if (key === erasedKey) site.erasableInRecovery.add(value)
   }
 }
 

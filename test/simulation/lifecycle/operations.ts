@@ -251,6 +251,14 @@ export async function erase(site: Site): Promise<void> {
     .filter((record) => record.key === key && topicIds.includes(record.topicId))
     .map(({ value }) => value)
   for (const value of values) model.erasable.add(value)
+  // topic-recovery.md, "Erased records": a request also applies to the earlier topics with the name of one that it covers.
+  const names = new Set(erasure.topics.map(({ name }) => name))
+  const backedUp = site.backups.flatMap(({ all }) =>
+    all.flatMap(({ timeline }) => [...timeline.topics.values()]),
+  )
+  const earlierIds = new Set(backedUp.filter(({ name }) => names.has(name)).map(({ id }) => id))
+  for (const record of model.written.values())
+    if (record.key === key && earlierIds.has(record.topicId)) site.erasableInRecovery.add(record.value)
   const stored = () =>
     site.onBroker(async (broker) =>
       erasureOf((await broker.erasures.load()).context.metadata.image, erasure.id),

@@ -82,7 +82,7 @@ async function recoverAndCheck(
     )
     .catch(site.nullIfFailed)
   const recovered = await readAndDelete(site, target)
-  const lost = new Set([...valuesIn(site.removed.values()), ...site.erasableIfDiscarded])
+  const lost = new Set([...valuesIn(site.removed.values()), ...site.erasableInRecovery])
   // "Recover a tiered topic": the name can select a later topic, which only the archive has.
   const isInNoBackup = (id: string) =>
     backups.all.every(({ timeline }) => timeline.topics.get(name)?.id !== id)
@@ -135,7 +135,8 @@ function checkReport(
     const contains = ({ from, to }: { from: number; to: number }) => from <= offset && offset < to
     const isReported = contains(report) && !report.missing.some(contains)
     // "Choose the time", step 3: a transaction needs its marker. "Check what was recovered": compaction and erasure leave no gaps.
-    const mayBeAbsent = isTransactional || wasCompacted || model.erasable.has(value)
+    const mayBeAbsent =
+      isTransactional || wasCompacted || model.erasable.has(value) || site.erasableInRecovery.has(value)
     if (recovered.includes(value) ? !isReported : isReported && !mayBeAbsent)
       throw new Violation(
         `a recovery reports wrongly that it has ${isReported ? '' : 'not '}recovered ${value}`,

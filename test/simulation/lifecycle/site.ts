@@ -62,8 +62,8 @@ export class Site {
   readonly removed = new Map<string, Buffer>()
   /** The contents that the operator has put back. No erasure can know about them in advance. */
   readonly putBack = new WeakSet<Buffer>()
-  /** The values that a request can have erased from a discarded history, although they are newer than the request. */
-  readonly erasableIfDiscarded = new Set<string>()
+  /** The values that a recovery can leave out for a request that did not cover them when it was made. */
+  readonly erasableInRecovery = new Set<string>()
   /** The values in the objects that brokers have deleted. */
   readonly expired = new Set<string>()
   /** By deleted topic's ID, when the deletion was requested. */

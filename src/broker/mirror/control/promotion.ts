@@ -46,6 +46,9 @@ export async function preparePromotion(
   )
   const readEnds = (isolation: 0 | typeof READ_COMMITTED | typeof READ_UNREPLICATED) =>
     sync.read(link, (source) => offsetsAt(source, partitions, { kind: 'latest' }, isolation))
+  // A round can bring the erasure request that explains a difference, and the partition then continues.
+  if ((await partitionStatusOf(context, topics)).some(({ gaps, state }) => gaps && state === 'overtaken'))
+    await sync.run(link, 'check')
   const first = await partitionStatusOf(context, topics)
   const permanent = first.filter(isStoppedForGood)
   if (permanent.length > 0)

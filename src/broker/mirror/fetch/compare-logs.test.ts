@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { seededRandom } from '../../../../test/support/data/seeded-random.ts'
 import { systemEnvironment } from '../../../base/environment.ts'
+import { SerialQueue } from '../../../base/serial-queue.ts'
 import { emptyBatch } from '../../../protocol/record-batch.ts'
 import { encodeBatch } from '../../../protocol/records.ts'
 import { coversRange } from './accepted-gaps.ts'
@@ -31,6 +32,7 @@ function compare(source: readonly Entry[], mirror: readonly Entry[], fields: Par
   return compareLogs({
     ...{ source: logOf(source), mirror: logOf(mirror), environment: systemEnvironment, isCompacted: true },
     ...{ startOffset: () => 0, catchUp: async () => source.length, isExcepted: () => false },
+    turns: new SerialQueue(),
     ...fields,
   })
 }
@@ -181,7 +183,7 @@ it('finds a key that one log has written again after an excepted record', async 
   expect(await compare([OLD!, null, null], [OLD!, NEW!, TOMBSTONE!], { isExcepted: isSecond })).not.toBeNull()
 })
 
-it.fails("does not excuse a key that the mirror has lost by the source's compaction", async () => {
+it("does not excuse a key that the mirror has lost by the source's compaction", async () => {
   const [source, mirror]: Entry[][] = [[OLD!, null, ['other', 'v']], [null]]
   const ends = () => ({ source: 3, mirror: 1 })
   expect((await compare(source!, mirror!, { ends, catchUp: async () => 1 }))!.isExcused).toBeUndefined()

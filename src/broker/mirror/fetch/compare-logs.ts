@@ -1,5 +1,6 @@
 import { assert } from '../../../base/assert.ts'
 import type { Environment } from '../../../base/environment.ts'
+import type { SerialQueue } from '../../../base/serial-queue.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import type { OffsetRange } from '../../../model/broker/link.ts'
 import {
@@ -24,6 +25,8 @@ import { batchAt, invalidBatchError } from './source-batches.ts'
 const TABLE_BYTES_MAX = 64 * 1024 * 1024
 /** The first pass finds the doubtful keys, and the second decides them. A cleaner that runs meanwhile can mislead one pass. */
 const PASSES_MAX = 3
+/** The position in a batch that follows its base offset, length and leader epoch. */
+const AFTER_LEADER_EPOCH = 16
 
 /** One side of a comparison. Both logs keep growing, and each is compacted by its own cluster. */
 export interface ComparedLog {
@@ -38,6 +41,8 @@ export interface Comparison {
   readonly source: ComparedLog
   readonly mirror: ComparedLog
   readonly environment: Environment
+  /** Lets only one of the comparisons that share it continue per event loop iteration. */
+  readonly turns: SerialQueue
   /** If false, the mirror must have every record of the source, and not only the latest of each key. */
   readonly isCompacted: boolean
   /** Returns the higher of the two log start offsets. */
@@ -67,8 +72,9 @@ interface Findings {
   /** The first record that compaction cannot explain. */
   reason: string | null
   keyCount: number
-  /** Whether a log has lost records beyond the switch. */
-  isCompactedSince: boolean
+  /** The logs that lack a record of a key that differs, and those that have lost records beyond the switch. */
+  readonly lacking: Set<ComparedLog>
+  readonly compactedSince: Set<ComparedLog>
 }
 
 /** A share ends early if both logs have a record at one offset and those differ, or if it has too many keys. */
@@ -104,7 +110,13 @@ const TABLE_FULL = Symbol('the table is full')
  */
 export async function compareLogs(comparison: Comparison): Promise<Difference | null> {
   const secret = comparison.environment.randomBytes(SIP_KEY_BYTES)
-  const findings: Findings = { gaps: [], reason: null, keyCount: 0, isCompactedSince: false }
+  const findings: Findings = {
+    gaps: [],
+    reason: null,
+    keyCount: 0,
+    lacking: new Set(),
+    compactedSince: new Set(),
+  }
   // Each share is the keys whose hash has this remainder. A share that is too large becomes two.
   for (const shares = [{ divisor: 1, remainder: 0 }]; shares.length > 0; ) {
     const { divisor, remainder } = shares.pop()!
@@ -116,11 +128,11 @@ export async function compareLogs(comparison: Comparison): Promise<Difference | 
       )
     else if (result !== null) return result
   }
-  const { gaps, reason, keyCount } = findings
+  const { gaps, reason, keyCount, lacking, compactedSince } = findings
   if (reason !== null) return { reason, gaps }
   if (keyCount === 0) return null
   const keys = `the latest values of ${keyCount} ${keyCount === 1 ? 'key' : 'keys'} differ from the source's`
-  return findings.isCompactedSince
+  return compactedSince.size > 0 && [...lacking].every((log) => compactedSince.has(log))
     ? { reason: `${keys}, which compaction since the switch can explain`, gaps, isExcused: true }
     : { reason: `${keys}, because one log lacks records from offset ${gaps[0]?.[0]} on`, gaps }
 }
@@ -130,6 +142,7 @@ class ShareComparison {
   readonly #findings: Findings
   readonly #secret: Buffer
   readonly #hash: SipHash128
+  readonly #timeSlice: TimeSlice
   readonly #divisor: number
   readonly #remainder: number
   /** Maps the doubtful keys to their states. It is created for the first one. */
@@ -150,6 +163,7 @@ class ShareComparison {
     this.#findings = findings
     this.#secret = secret
     this.#hash = new SipHash128(secret)
+    this.#timeSlice = new TimeSlice(comparison.environment)
     this.#divisor = divisor
     this.#remainder = remainder
   }
@@ -177,19 +191,27 @@ class ShareComparison {
 
   /** A key that a cluster has written after the switch may have lost its earlier records there. */
   async #settleByLaterRecords(stream: RecordStream, endOffset: number): Promise<void> {
-    const timeSlice = new TimeSlice(this.#comparison.environment)
     const settled = stateOf(this.#pass, SHARED, SHARED)
-    for (; this.#unequalCount > 0; stream.advance()) {
-      while (!stream.isReady(endOffset)) await stream.load(timeSlice)
-      if (stream.record === null) break
-      if (timeSlice.isExpired) await timeSlice.next()
+    while (this.#unequalCount > 0) {
+      if (this.#timeSlice.isExpired) await this.#yield()
+      if (stream.record === null) {
+        if (stream.offset >= endOffset) break
+        await stream.step()
+        continue
+      }
       const { bytes, keyPosition, keyLength } = stream.record
       const state = keyLength < 0 ? -1 : this.#states!.offsetOf(bytes, keyPosition, keyLength)
-      if (state >> 4 !== this.#pass || isEqual(state)) continue
-      this.#states!.put(bytes, keyPosition, keyLength, settled)
-      this.#unequalCount--
+      if (state >> 4 === this.#pass && !isEqual(state)) {
+        this.#states!.put(bytes, keyPosition, keyLength, settled)
+        this.#unequalCount--
+      }
+      stream.advance()
     }
-    this.#findings.isCompactedSince ||= stream.hasSeenGap && this.#unequalCount > 0
+    if (stream.hasSeenGap) this.#findings.compactedSince.add(stream.log)
+  }
+
+  #yield(): Promise<void> {
+    return this.#comparison.turns.run(() => this.#timeSlice.next())
   }
 
   /** The comparison continues after a gap, so that an operator can accept all gaps at once. */
@@ -201,11 +223,20 @@ class ShareComparison {
 
   /** Visits the records below `#endOffset` in order. */
   async #merge(source: RecordStream, mirror: RecordStream): Promise<ShareResult> {
-    const timeSlice = new TimeSlice(this.#comparison.environment)
     const end = this.#endOffset
     for (;;) {
-      while (!source.isReady(end)) await source.load(timeSlice)
-      while (!mirror.isReady(end)) await mirror.load(timeSlice)
+      if (this.#timeSlice.isExpired) await this.#yield()
+      const behind = source.needsBatch(end) ? source : mirror.needsBatch(end) ? mirror : null
+      // Equal batches need no decompression, unless they could settle a doubtful key.
+      if (behind === null && this.#states === null && isSameBytes(source.batch, mirror.batch)) {
+        source.batch = mirror.batch = null
+        continue
+      }
+      const unready = behind ?? (source.batch !== null ? source : mirror.batch !== null ? mirror : null)
+      if (unready !== null) {
+        await unready.step()
+        continue
+      }
       const offset = Math.min(source.offset, mirror.offset)
       if (offset >= end) return null
       const theirs = source.offset === offset ? source.record : null
@@ -215,7 +246,6 @@ class ShareComparison {
       if (result !== null) return result
       if (theirs !== null) source.advance()
       if (ours !== null) mirror.advance()
-      if (timeSlice.isExpired) await timeSlice.next()
     }
   }
 
@@ -249,7 +279,10 @@ class ShareComparison {
     const state = this.#stateBefore(this.#states.offsetOf(bytes, keyPosition, keyLength), isShared)
     if (state === null) return null
     // The last pass visits only the keys that the others have found to differ.
-    if (this.#pass === PASSES_MAX - 1 && !isShared) this.#recordGap(null, record.offset)
+    if (this.#pass === PASSES_MAX - 1 && !isShared) {
+      this.#recordGap(null, record.offset)
+      this.#findings.lacking.add(ours === null ? this.#comparison.mirror : this.#comparison.source)
+    }
     const latest = record.valueLength < 0 ? DELETED : isShared ? SHARED : OWN
     const lacking = ours === null ? mirrorOf(state) : sourceOf(state)
     const without = isShared ? afterExcepted(lacking, latest) : lacking
@@ -268,6 +301,12 @@ class ShareComparison {
   }
 }
 
+/** Compares two batches, except for their leader epochs. */
+function isSameBytes(a: Buffer | null, b: Buffer | null): boolean {
+  if (a === null || b === null || batchBaseOffset(a, 0) !== batchBaseOffset(b, 0)) return false
+  return a.compare(b, AFTER_LEADER_EPOCH, b.length, AFTER_LEADER_EPOCH) === 0
+}
+
 /** Compares the timestamp, key, value and headers. */
 function isSameRecord(a: RecordCursor, b: RecordCursor): boolean {
   return (
@@ -279,33 +318,37 @@ function isSameRecord(a: RecordCursor, b: RecordCursor): boolean {
 
 /** The committed records of one log, in order. */
 class RecordStream {
-  /** The next record, or null if another batch must be loaded. */
+  /** The next batch that a consumer gets, until it is decompressed. */
+  batch: Buffer | null = null
+  /** The next record, or null if another step is needed. */
   record: RecordCursor | null = null
   /** The start of the comparison at the latest read. Retention has deleted the records below it in one of the logs. */
   startOffset = 0
   /** Set when a batch shows that records were removed. */
   hasSeenGap = false
-  readonly #log: ComparedLog
+  readonly log: ComparedLog
   readonly #comparison: Comparison
   #bytes: Buffer = Buffer.alloc(0)
   #position = 0
   #filter = new AbortedTransactionFilter(null)
   /** The end of the batches that were loaded. */
   #loadedEnd = 0
+  /** The same before `batch`, which can start below it. */
+  #batchFrom = 0
 
   constructor(log: ComparedLog, comparison: Comparison) {
-    this.#log = log
+    this.log = log
     this.#comparison = comparison
   }
 
   /** The lowest offset that the next record can have. */
   get offset(): number {
-    return this.record?.offset ?? this.#loadedEnd
+    return this.record?.offset ?? (this.batch === null ? this.#loadedEnd : this.#batchFrom)
   }
 
-  /** Returns whether the next record is known, or is not below `endOffset`. */
-  isReady(endOffset: number): boolean {
-    return this.record !== null || this.#loadedEnd >= endOffset
+  /** Returns whether the stream has neither a batch nor a record, although there can be one below `endOffset`. */
+  needsBatch(endOffset: number): boolean {
+    return this.record === null && this.batch === null && this.#loadedEnd < endOffset
   }
 
   advance(): void {
@@ -316,12 +359,12 @@ class RecordStream {
     this.record = null
   }
 
-  /** Takes the next batch, or reads more. */
-  async load(timeSlice: TimeSlice): Promise<void> {
-    if (timeSlice.isExpired) await timeSlice.next()
+  /** Decompresses the next batch, or takes it from the bytes that were read, or reads more. */
+  async step(): Promise<void> {
+    if (this.batch !== null) return this.#open(this.batch)
     const batch = batchAt(this.#bytes, this.#position, this.#loadedEnd)
     if (batch === null) {
-      const { bytes, aborted } = await this.#log.read(this.#loadedEnd)
+      const { bytes, aborted } = await this.log.read(this.#loadedEnd)
       this.startOffset = this.#comparison.startOffset()
       this.#loadedEnd = Math.max(this.#loadedEnd, this.startOffset)
       this.#bytes = bytes
@@ -336,7 +379,12 @@ class RecordStream {
       this.#loadedEnd - Math.min(from, batchBaseOffset(batch, 0)) > batchRecordCount(batch, 0)
     if (!this.#filter.accepts(batch, 0) || this.#loadedEnd === from) return
     // An emptied batch can keep its codec, and has nothing to decompress.
-    if (batchRecordCount(batch, 0) === 0) return
+    if (batchRecordCount(batch, 0) > 0) this.batch = batch
+    this.#batchFrom = from
+  }
+
+  async #open(batch: Buffer): Promise<void> {
+    this.batch = null
     await loadCodecIfNeeded(batchCompression(batch, 0))
     const plain = needsAsyncDecompression(batch)
       ? await decompressBatchAsync(batch, 0, DECOMPRESSION_LIMITS)
@@ -344,6 +392,6 @@ class RecordStream {
     if (!Buffer.isBuffer(plain)) throw plain
     this.record = new RecordCursor(plain)
     do this.advance()
-    while (this.record !== null && this.record.offset < from)
+    while (this.record !== null && this.record.offset < this.#batchFrom)
   }
 }

@@ -90,7 +90,7 @@ export interface MirrorLink extends ComparedSource {
  * states, and `mirror-steps.ts` decides what each batch of the source means. This class does the I/O.
  *
  * `SourceLink` calls `setRoute`. The `FetchLoop` of that route calls `begin`, and then `receive` for each response, one
- * at a time. `close` and a failed comparison can end the work during any `await`, so `checkWritable` precedes each write.
+ * at a time. No other loop may fetch the partition meanwhile. `close` and a failed comparison can end the work during any `await`, so `checkWritable` precedes each write.
  */
 export class MirrorPartition {
   readonly partition: Partition
@@ -452,7 +452,7 @@ export class MirrorPartition {
     return isFollowingSource(this.partition) && isMirrorMarkCommitted(this.partition)
   }
 
-  /** Resolves when a committed mark says that the log follows the source, and has these flags. */
+  /** Attaches the log unless it follows the source already, and sets these flags. Resolves when that mark is committed. */
   async #attach(flags: MirrorFlags): Promise<void> {
     const { partition } = this
     const { log, producers } = partition
@@ -463,6 +463,7 @@ export class MirrorPartition {
       unverified: partition.startOffset < log.endOffset,
       catchingUp: !partition.isMirroring && this.progress.endOffset! > log.endOffset,
     }
+    if (attaching) this.#verifier.reset()
     for (let polls = 0; ; polls++) {
       this.checkWritable()
       if (polls === MARK_POLLS_MAX) throw new Error('local replication failed')

@@ -55,7 +55,7 @@ export type MirrorPhase =
   /** Fetches until the source has shown what it has in place of the mirror's last batch. */
   | { readonly name: 'matching'; readonly cursor: Cursor; readonly lastBatch: Buffer }
   | { readonly name: 'copying'; readonly cursor: Cursor }
-  /** Needs an operator. */
+  /** Needs an operator. The reason is not stored: a new object finds it again, with the help of the log's flags. */
   | { readonly name: 'stopped'; readonly reason: MirrorStopped }
   /** `sealing` ends the mirror for a promotion. `closed` follows a change of the leader, the topic's config or the link. */
   | { readonly name: 'paused' | 'sealing' | 'sealed' | 'closed' }

@@ -4,6 +4,7 @@ import type { ByteBudget } from '../../../base/byte-budget.ts'
 import { readByteSource } from '../../../base/byte-source.ts'
 import type { Environment } from '../../../base/environment.ts'
 import { RateThrottle } from '../../../base/rate-throttle.ts'
+import type { SerialQueue } from '../../../base/serial-queue.ts'
 import { sleep } from '../../../base/timing.ts'
 import { isKafkaError } from '../../../kafka-client/client-error.ts'
 import type { FetchOutcome } from '../../../kafka-client/consume/fetch-request.ts'
@@ -36,6 +37,7 @@ export interface ComparedSource {
   /** Limit the comparisons that run at a time, and the large ones among them. */
   readonly comparisons: ByteBudget
   readonly largeComparisons: ByteBudget
+  readonly comparisonTurns: SerialQueue
   /** Resolves to the log start offset and the last stable offset. */
   rangeOf(address: TopicPartition): Promise<OffsetRange>
   /** Fetches committed records, within the link's throttle. */
@@ -48,7 +50,7 @@ interface WantedComparison {
   readonly ageMsMax: number
   /** Whether it must also cover the records that the mirror has got since. */
   readonly isToEnd: boolean
-  /** Shared by the comparisons that one request starts. */
+  /** Shared by the comparisons that one request starts. Null also ends the throttle of a running one. */
   readonly throttle?: ReturnType<typeof comparisonThrottle> | null
 }
 
@@ -71,6 +73,8 @@ interface Run {
   offset: number
   endOffset: number
   message: string | null
+  /** Aborted when the throttle no longer applies. */
+  readonly unthrottled: AbortController
 }
 
 /** Returns the part of a log that ends at `endOffset` which must be compared now, or null if the `last` run is enough. */
@@ -117,6 +121,7 @@ export class PartitionVerifier {
 
   /** Forgets the result, and ends a comparison in progress. */
   reset(): void {
+    this.#run?.unthrottled.abort()
     this.#run = null
   }
 
@@ -132,12 +137,26 @@ export class PartitionVerifier {
     const { partition } = this
     const endOffset = partition.config.mirror ? partition.log.endOffset : partition.log.marks.mirroredEnd
     const plan = planRun(this.#run, wanted, endOffset, this.#environment.monotonicMs())
+    // A promotion must not wait for the throttle of an abandoned `link verify`.
+    if (plan !== null || wanted.throttle === null) this.#run?.unthrottled.abort()
     if (plan === null) return
     const offset = Math.max(plan.startOffset, partition.startOffset)
-    const run: Run = { ...plan, state: 'running', endedMs: null, offset, endOffset, message: null }
+    const run: Run = {
+      ...plan,
+      state: 'running',
+      endedMs: null,
+      offset,
+      endOffset,
+      message: null,
+      unthrottled: new AbortController(),
+    }
     this.#run = run
     try {
-      const difference = await source.comparisons.run(1, () => this.#read(run, source, wanted))
+      const read = () => source.comparisons.run(1, () => this.#read(run, source, wanted))
+      const erased = this.#erasures.recordsOf(partition)
+      let difference = await read()
+      // A request that the link has copied meanwhile can explain a record that was already compared.
+      if (difference !== null && erased !== this.#erasures.recordsOf(partition)) difference = await read()
       this.#requireCurrent(run)
       run.state = difference === null || difference.isExcused ? 'equal' : 'different'
       if (run.state === 'different') this.#onDifference(difference!)
@@ -153,22 +172,28 @@ export class PartitionVerifier {
     if (this.#run !== run) throw new Error('the comparison was replaced')
   }
 
-  async #read(run: Run, source: ComparedSource, { throttle }: WantedComparison): Promise<Difference | null> {
+  async #read(run: Run, source: ComparedSource, wanted: WantedComparison): Promise<Difference | null> {
     const { partition } = this
     const isPromoted = partition.config.mirror === null
     const address = { topic: partition.topic.slice(source.link.prefix.length), partition: partition.index }
     this.#requireCurrent(run)
     // The source may have compacted a record because of any other that it had at that time, so its end is kept current.
     let [sourceStart, sourceEnd] = await source.rangeOf(address)
+    const { mirroredEnd } = partition.log.marks.last()
+    if (isPromoted && mirroredEnd === undefined && sourceStart < sourceEnd)
+      throw new Error('the link has never copied it')
+    const switchOffset = mirroredEnd ?? sourceEnd
     const warning =
-      isPromoted && sourceEnd !== run.endOffset
-        ? `the switch was at offset ${run.endOffset}, but the source ends at ${sourceEnd}`
+      isPromoted && sourceEnd !== switchOffset
+        ? `the switch was at offset ${switchOffset}, but the source ends at ${sourceEnd}`
         : null
     run.endOffset = isPromoted ? Math.min(run.endOffset, sourceEnd) : await this.#catchUp(run, sourceEnd)
     const startOffset = () => Math.max(run.startOffset, partition.startOffset, sourceStart)
     const accepted = acceptedRangesOf(source.link, partition)
     const readSource = async (offset: number) => {
-      await throttle?.rate.wait()
+      const { signal } = run.unthrottled
+      const throttle = signal.aborted ? null : wanted.throttle
+      await throttle?.rate.wait(signal)
       const outcome = await source
         .read(address, offset, Math.min(READ_BYTES, throttle?.bytesMax ?? READ_BYTES))
         .catch(async (error) => {
@@ -190,6 +215,7 @@ export class PartitionVerifier {
       run.beganMs ??= this.#environment.monotonicMs()
       return compareLogs({
         environment: this.#environment,
+        turns: source.comparisonTurns,
         startOffset,
         isCompacted: partition.config.isCompacted,
         isExcepted: (record) =>

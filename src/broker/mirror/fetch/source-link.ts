@@ -3,6 +3,7 @@ import { ByteAccount } from '../../../base/byte-account.ts'
 import { ByteBudget } from '../../../base/byte-budget.ts'
 import { addTo, chunksOf, groupBy } from '../../../base/collections.ts'
 import { RateThrottle } from '../../../base/rate-throttle.ts'
+import { SerialQueue } from '../../../base/serial-queue.ts'
 import { sleep, Wakeup } from '../../../base/timing.ts'
 import { uuidToString, ZERO_UUID } from '../../../base/uuid.ts'
 import { missingEntryError } from '../../../kafka-client/client-error.ts'
@@ -57,6 +58,7 @@ export interface SharedFetchState {
 export class SourceLink implements MirrorLink {
   readonly link: Link
   readonly comparisons = new ByteBudget(COMPARISONS_MAX)
+  readonly comparisonTurns = new SerialQueue()
   readonly largeComparisons = new ByteBudget(LARGE_COMPARISONS_MAX)
   readonly #dependencies: MirrorDependencies
   readonly #shared: SharedFetchState
