@@ -72,8 +72,9 @@ function formatMirrorTopics({ output }: HttpContext, topics: readonly MirrorTopi
     { title: 'PARTITIONS', numeric: true, value: ({ partitions }) => partitions.length },
     ...LAG_COLUMNS,
     {
-      title: 'VERIFIED',
-      value: ({ partitions }) => `${partitions.filter((one) => one.is_verified).length}/${partitions.length}`,
+      title: 'SUSPECT',
+      numeric: true,
+      value: ({ partitions }) => partitions.filter((one) => !one.is_verified).length,
     },
     {
       title: 'SKIPPED',
@@ -161,7 +162,7 @@ async function linkDescribe(
         { title: 'END', numeric: true, value: (row) => row.end_offset },
         { title: 'SOURCE-END', numeric: true, value: (row) => row.source_end_offset },
         ...LAG_COLUMNS,
-        { title: 'VERIFIED', value: (row) => (row.is_verified ? 'yes' : 'no') },
+        { title: 'SUSPECT', value: (row) => (row.is_verified ? 'no' : 'yes') },
         { title: 'SKIPPED', numeric: true, value: (row) => row.skipped_records },
       ])
     : formatMirrorTopics(context, topics)
@@ -244,7 +245,7 @@ async function linkSwitch(
       return output.status(
         { ...data, topics: lastKnown, lag_seconds, problems: warnings },
         dryRun
-          ? `link ${name} can be promoted when the clients of its source have stopped; fence a Millrace source too, because its schedules also write`
+          ? `link ${name} can be promoted when the clients of its source have stopped; if the source is Millrace, also fence it, because its schedules also write`
           : `${action === 'promote' ? 'promoted' : 'failed over'} link ${name}: ${topics?.join(', ') ?? 'all its topics'} can be written`,
       )
     }
@@ -270,6 +271,7 @@ async function linkVerify(
   const startMs = environment.monotonicMs()
   const bar = new ProgressBar(io, 'comparing')
   let total: number | null = null
+  let doneCount = 0
   let shownMs = startMs
   for (let healthyMs = startMs; ; await sleep(environment, RETRY_MS)) {
     const nowMs = environment.monotonicMs()
@@ -298,7 +300,9 @@ async function linkVerify(
     if (errorCount === 0) healthyMs = environment.monotonicMs()
     total = Math.max(total ?? 0, data.offsets_left)
     const left = `${formatCount(data.offsets_left, 'offset')} left`
-    bar.update(total - data.offsets_left, total, left)
+    // A compacted partition can need another pass, which must not move the bar back.
+    doneCount = Math.max(doneCount, total - data.offsets_left)
+    bar.update(doneCount, total, left)
     if (io.stderrColumns !== null || nowMs - shownMs < PROGRESS_MS) continue
     output.info(`comparing: ${left}`)
     shownMs = nowMs
@@ -388,7 +392,7 @@ export function addLinkCommands(program: CliCommand): void {
     .option('--throttle <rate>', 'maximum read rate of each broker, such as 20MB', parseByteRate)
     .httpAction(linkVerify)
     .details(
-      'Exits with code 1 if it finds a difference, or cannot compare everything. After a promotion, it compares the offsets below the switch.',
+      'Exits with code 1 if it finds a difference, or cannot compare everything. After a promotion, it compares the offsets below the switch. If you interrupt it, the brokers finish their comparisons.',
     )
     .examples('millrace link verify kafka --throttle 20MB')
   addStateCommands(command)

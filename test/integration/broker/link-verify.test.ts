@@ -119,7 +119,7 @@ describe('link promote', () => {
     expect(await b.link('repair l --accept-gap')).toMatchObject({ exitCode: 0 })
     await b.link('alter l --throttle 50MB')
     for (const command of [PROMOTE, 'verify l'])
-      expect(await b.link(command)).toMatchObject(success(/warning: .* accepted gaps between offsets 0 and/))
+      expect(await b.link(command)).toMatchObject(success(/warning: .* accepted gaps from offset 0 to/))
   })
 })
 
@@ -171,7 +171,9 @@ describe('link verify', () => {
     expect(await b.link('verify l')).toMatchObject(failure(/paused/))
     await a.create('late', 1)
     await b.link('failover l')
-    expect(await b.link('verify l')).toMatchObject(failure(/topic late: only 0 of the source's 1 partitions/))
+    expect(await b.link('verify l')).toMatchObject(
+      failure(/topic late: this cluster has only 0 of its 1 partitions/),
+    )
     expect(await b.link('verify l --topics orders')).toMatchObject({ exitCode: 0 })
   })
 
@@ -266,6 +268,16 @@ describe('link verify after a promotion', () => {
     await b.link('failover l')
     await b.create('late', 1)
     expect(await b.link('verify l')).toMatchObject({ exitCode: 1 })
+  })
+
+  it('compares a mirror that the patterns no longer selected at the switch', async () => {
+    const [a, b] = await startPair()
+    await a.create('other', 1)
+    await eventually(async () => expect(await b.topics()).toContain('other'))
+    await b.link('alter l --exclude orders')
+    await damageMirror(b)
+    await b.link('failover l')
+    expect(await b.link('verify l')).toMatchObject(failure(/topic orders: .* lacks the record at offset 0/))
   })
 
   it('names a promoted topic that the source no longer shows', async () => {

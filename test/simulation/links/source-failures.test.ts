@@ -386,7 +386,7 @@ describe('a compacted mirror that meets a gap', () => {
         await missTombstone(scene)
         await scene.setPaused(false)
         const { error, leaderEpoch } = await scene.until('overtaken')
-        expect(error).toMatch(/the latest values of 1 key differ from the source's/)
+        expect(error).toMatch(/1 key has another latest value/)
         if (brokers > 1) west.hosts[2]!.kill()
         await scene.sleep(15_000)
         await scene.repair('copy_again')
@@ -445,7 +445,7 @@ describe('a compacted mirror that meets a gap', () => {
       await missRecord('replaced')
       await scene.untilVerified()
       await missRecord(null)
-      expect((await scene.until('overtaken')).error).toMatch(/values of 1 key/)
+      expect((await scene.until('overtaken')).error).toMatch(/1 key has another latest value/)
     },
     { configs, mirrorConfigs },
   )

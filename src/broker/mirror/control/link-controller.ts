@@ -3,6 +3,7 @@ import { PeriodicTask, sleep } from '../../../base/timing.ts'
 import { ClientError } from '../../../kafka-client/client-error.ts'
 import type { HealthProblem } from '../../../model/broker/health-report.ts'
 import type { Link } from '../../../model/broker/link.ts'
+import { selectsTopic } from '../../metadata/link-selection.ts'
 import { linkOf } from '../../metadata/links.ts'
 import { isFullyFenced } from '../../metadata/write-fence.ts'
 import { startDeferredErasures } from './erasure-sync.ts'
@@ -311,9 +312,15 @@ export class LinkController {
 
   /** Returns `link` with the record that these topics are promoted. Storing it is the point of no return. */
   #withPromoted(link: Link, topics: readonly string[] | null): Link {
-    if (topics === null || link.isPromoted) return { ...link, isPromoted: true }
+    if (link.isPromoted) return link
     const promoted = new Set(link.promotedTopics)
-    const mirrors = new Set(mirrorTopicsOf(this.#context, link.name).map(({ name }) => name))
+    const mirrorTopics = mirrorTopicsOf(this.#context, link.name)
+    if (topics === null) {
+      // The patterns identify the promoted topics from now on, but a mirror can have outlived its pattern.
+      for (const { mirror } of mirrorTopics) if (!selectsTopic(link, mirror.topic)) promoted.add(mirror.topic)
+      return { ...link, isPromoted: true, promotedTopics: [...promoted] }
+    }
+    const mirrors = new Set(mirrorTopics.map(({ name }) => name))
     for (const name of topics) {
       const sourceName = name.slice(link.prefix.length)
       if (!mirrors.has(name) && !(name.startsWith(link.prefix) && promoted.has(sourceName)))

@@ -95,7 +95,7 @@ async function applyRepair(
   if (unreachable !== undefined)
     throw new LinkError(
       'conflict',
-      `cannot copy ${unreachable.topic} [${unreachable.partition}] again while it is ${unreachable.state}: nothing was changed; see 'millrace link describe ${link.name}'`,
+      `cannot copy ${unreachable.topic} [${unreachable.partition}] again while it is ${unreachable.state}: nothing was changed; see 'millrace link describe ${link.name}'. If the mirror itself is damaged, delete the topic, which the link then copies again`,
     )
   const sourceByName = new Map(sourceTopics.map((topic) => [topic.name, topic]))
   for (const { topic, partition } of statuses) {

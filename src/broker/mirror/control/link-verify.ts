@@ -105,7 +105,7 @@ export function comparisonProblems(comparison: PartitionComparison): LinkProblem
 export function acceptedGapWarnings(link: Link, topics: readonly TopicImage[]): LinkProblem[] {
   const names = new Map(topics.map(({ id, name }) => [uuidToString(id), name]))
   return (link.acceptedGaps ?? []).flatMap(({ topicId, partition, ranges }) => {
-    const message = `partition ${partition} can differ from the source in the accepted gaps between offsets ${ranges[0]?.[0]} and ${ranges.at(-1)?.[1]}`
+    const message = `partition ${partition} can differ from the source in the accepted gaps from offset ${ranges[0]?.[0]} to ${(ranges.at(-1)?.[1] ?? 0) - 1}`
     return names.has(topicId) ? warningProblem('topic', names.get(topicId)!, message) : []
   })
 }
@@ -125,8 +125,10 @@ export async function verifyLink(
   const linked = linkedTopicsOf(context, link, names)
   const startMs = context.environment.monotonicMs()
   const unlisted: LinkProblem[] = []
+  const selection = { ...link, promotedTopics: [] }
+  const known = linked.map(({ name }) => name.slice(link.prefix.length))
   const listed = await sync.rounds.run(() =>
-    sync.read(link, (source) => listSourceTopics(context, { ...link, promotedTopics: [] }, source, unlisted)),
+    sync.read(link, (source) => listSourceTopics(context, selection, source, unlisted, known)),
   )
   // A promoted cluster can have topics and partitions of its own.
   const counts = new Map(listed.map(({ name, partitionCount }) => [name, partitionCount]))
@@ -146,7 +148,7 @@ export async function verifyLink(
   const localCounts = new Map(topics.map(({ name, partitions }) => [name, partitions.length]))
   const uncovered = listed.flatMap(({ name, partitionCount }) => {
     const count = localCounts.get(name) ?? 0
-    const message = `only ${count} of the source's ${partitionCount} partitions could be compared`
+    const message = `this cluster has only ${count} of its ${partitionCount} partitions, because the link has skipped them or the source has created them since; --topics selects the other topics`
     return count < partitionCount ? errorProblem('topic', name, message) : []
   })
   // `unlisted` has the mirrors. A promoted topic cannot be distinguished from one that was created after the switch.

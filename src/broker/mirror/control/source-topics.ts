@@ -82,14 +82,17 @@ export interface DescribedTopic extends SourceTopic {
 /**
  * Lists the source topics that a link selects or already mirrors, without the promoted ones. Adds those that it
  * cannot mirror to `problems` as errors, and those that its patterns leave out as warnings.
+ * @param alsoListed Source topics to list whatever the patterns are.
  */
 export async function listSourceTopics(
   context: LinkContext,
   link: Link,
   source: Cluster,
   problems: LinkProblem[],
+  alsoListed: readonly string[] = [],
 ): Promise<SourceTopic[]> {
   const mirrored = new Set(mirrorTopicsOf(context, link.name).map(({ mirror }) => mirror.topic))
+  const named = new Set([...mirrored, ...alsoListed])
   const seen = new Set(link.promotedTopics)
   const topics: SourceTopic[] = []
   const slice = new TimeSlice(context.environment)
@@ -100,7 +103,7 @@ export async function listSourceTopics(
   )) {
     if (slice.isExpired) await slice.next()
     if (sourceName === null || isInternal || seen.has(sourceName)) continue
-    if (!mirrored.has(sourceName) && !selectsTopic(link, sourceName)) {
+    if (!named.has(sourceName) && !selectsTopic(link, sourceName)) {
       if (!isReservedTopic(sourceName) && matchesTopic(link, sourceName) && ++leftOutCount <= LEFT_OUT_MAX)
         problems.push(warningProblem('topic', link.prefix + sourceName, LEFT_OUT))
       continue

@@ -131,7 +131,7 @@ export async function compareLogs(comparison: Comparison): Promise<Difference | 
   const { gaps, reason, keyCount, lacking, compactedSince } = findings
   if (reason !== null) return { reason, gaps }
   if (keyCount === 0) return null
-  const keys = `the latest values of ${keyCount} ${keyCount === 1 ? 'key' : 'keys'} differ from the source's`
+  const keys = `${keyCount} ${keyCount === 1 ? 'key has' : 'keys have'} another latest value than at the source`
   return compactedSince.size > 0 && [...lacking].every((log) => compactedSince.has(log))
     ? { reason: `${keys}, which compaction since the switch can explain`, gaps, isExcused: true }
     : { reason: `${keys}, because one log lacks records from offset ${gaps[0]?.[0]} on`, gaps }

@@ -185,12 +185,14 @@ export class PartitionVerifier {
     const switchOffset = mirroredEnd ?? sourceEnd
     const warning =
       isPromoted && sourceEnd !== switchOffset
-        ? `the switch was at offset ${switchOffset}, but the source ends at ${sourceEnd}`
+        ? `the switch was at offset ${switchOffset}, but the source ends at ${sourceEnd}${sourceEnd > switchOffset ? ': its later records are not in this cluster, so check for a producer that still writes there' : ''}`
         : null
-    run.endOffset = isPromoted ? Math.min(run.endOffset, sourceEnd) : await this.#catchUp(run, sourceEnd)
+    run.endOffset = isPromoted ? Math.min(run.endOffset, sourceEnd) : sourceEnd
+    if (!isPromoted) run.endOffset = await this.#catchUp(run, sourceEnd)
     const startOffset = () => Math.max(run.startOffset, partition.startOffset, sourceStart)
     const accepted = acceptedRangesOf(source.link, partition)
     const readSource = async (offset: number) => {
+      run.offset = offset
       const { signal } = run.unthrottled
       const throttle = signal.aborted ? null : wanted.throttle
       await throttle?.rate.wait(signal)
@@ -206,7 +208,6 @@ export class PartitionVerifier {
       return outcome
     }
     const readMirror = async (offset: number) => {
-      run.offset = offset
       const read = await partition.readWithTimeout(offset, READ_BYTES, 'committed')
       if (read.errorCode !== 0) throw new Error(`cannot read the mirror (${errorName(read.errorCode)})`)
       return { bytes: await readByteSource(read.source), aborted: read.abortedTransactions }

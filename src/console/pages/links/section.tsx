@@ -167,7 +167,7 @@ function MirrorTopics({ topics }: { readonly topics: readonly MirrorTopic[] }) {
               { header: 'End offset', kind: 'number', cell: ({ end_offset }) => count(end_offset) },
               { header: 'At the source', kind: 'number', cell: (row) => count(row.source_end_offset) },
               ...PROGRESS_COLUMNS,
-              { header: 'Verified', cell: ({ is_verified }) => (is_verified ? 'Yes' : 'No') },
+              { header: 'Suspect', cell: ({ is_verified }) => (is_verified ? 'No' : 'Yes') },
               { header: 'Skipped', kind: 'number', cell: (row) => count(row.skipped_records) },
               { header: 'Error', kind: 'wrap', cell: ({ error }) => error },
             ]}
