@@ -89,6 +89,14 @@ describe('a webhook', () => {
     })
   })
 
+  it('starts at the end of a partition that is shorter than the shared offset of deleted webhooks', () => {
+    const fixture = new MachineFixture()
+    const source = SOURCES[0]!
+    fixture.commitProgress({ sharedOffsets: [{ source, offset: 5 }] })
+    fixture.put('a', { starts: [{ source, offset: 1, isAtEnd: true }] })
+    expect(fixture.state('a').positions).toMatchObject([{ offset: 1 }])
+  })
+
   it('limits the number of pending replays', () => {
     const fixture = new MachineFixture()
     fixture.put('a')

@@ -274,7 +274,12 @@ export class WebhookMachine
     const updates = starts
       // A concurrent request may have created the cursor already.
       .filter(({ source }) => stored?.cursors.has(partitionKey(source)) !== true)
-      .map((start): WebhookEvent => ({ kind: 'cursor-updated', update: initialCursorUpdate(id, start) }))
+      .map(
+        (start): WebhookEvent => ({
+          kind: 'cursor-updated',
+          update: initialCursorUpdate(id, start, this.store),
+        }),
+      )
     const addedBytes = webhookBytes({ definition, owner }) - replacedBytes + CURSOR_BYTES * updates.length
     const movedBytes = replacedBytes === 0 ? (stored?.cursorBytes ?? 0) : 0
     const account = this.store.memory.state.of(owner?.name)
@@ -468,9 +473,15 @@ function rotateSecrets(
   return [{ secret, untilMs: null }, ...previous].slice(0, SECRETS_MAX)
 }
 
-function initialCursorUpdate(id: string, { source, offset, isAtEnd }: WebhookStartOffset): CursorUpdate {
+function initialCursorUpdate(
+  id: string,
+  { source, offset, isAtEnd }: WebhookStartOffset,
+  store: WebhookStore,
+): CursorUpdate {
+  // The shared offset is beyond the end of a mirror that was copied again. A cursor that shared it would skip records.
+  const isDetached = !isAtEnd || offset < (store.sharedOffsetOf(source) ?? 0)
   const cursor = partitionKey(source)
-  return { ...CURSOR_RESET, id, cursor, source, nextOffset: offset, endOffset: null, isDetached: !isAtEnd }
+  return { ...CURSOR_RESET, id, cursor, source, nextOffset: offset, endOffset: null, isDetached }
 }
 
 function replayCursorUpdate(id: string, replay: PartitionReplay, uniqueId: string): CursorUpdate {
