@@ -89,8 +89,6 @@ export async function preparePromotion(
     waiting.push(...comparisonProblems(isShort ? { ...comparison, state: 'running', leftCount } : comparison))
   }
   waiting.push(...(await partitionStatusOf(context, topics)).flatMap(statusProblems))
-  const layoutOf = (list: readonly MirrorTopic[]) =>
-    list.map(({ id, partitions }) => `${id} ${partitions.length}`).join()
   if (layoutOf(currentTopics()) !== layoutOf(topics))
     waiting.push(errorProblem('link', link.name, 'new topics or partitions are still being copied'))
   return [
@@ -99,6 +97,10 @@ export async function preparePromotion(
     ...currentTopics().flatMap((topic) => delayTopicProblems(link, topic, statuses)),
     ...acceptedGapWarnings(link, topics),
   ]
+}
+
+function layoutOf(topics: readonly MirrorTopic[]): string {
+  return topics.map(({ id, partitions }) => `${id} ${partitions.length}`).join()
 }
 
 function delayTopicProblems(
