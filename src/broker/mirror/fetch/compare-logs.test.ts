@@ -189,6 +189,14 @@ it("does not excuse a key that the mirror has lost by the source's compaction", 
   expect((await compare(source!, mirror!, { ends, catchUp: async () => 1 }))!.isExcused).toBeUndefined()
 })
 
+it('excuses a key whose value and later tombstone were removed in one gap across the switch', async () => {
+  const mirror = { read: async () => ({ bytes: emptyBatch(0, 2, 0), aborted: null }) }
+  const ends = () => ({ source: 1, mirror: 2 })
+  expect(await compare([OLD!], [], { mirror, ends, catchUp: async () => 1 })).toMatchObject({
+    isExcused: true,
+  })
+})
+
 it('yields to the event loop within a large batch beyond the switch', async () => {
   const count = 10_000
   const records = Array.from({ length: count }, () => ({ timestamp: 1, key: Buffer.from('x'), value: null }))

@@ -207,7 +207,7 @@ class ShareComparison {
       }
       stream.advance()
     }
-    if (stream.hasSeenGap) this.#findings.compactedSince.add(stream.log)
+    if (stream.gapEndOffset > this.#endOffset) this.#findings.compactedSince.add(stream.log)
   }
 
   #yield(): Promise<void> {
@@ -326,6 +326,8 @@ class RecordStream {
   startOffset = 0
   /** Set when a batch shows that records were removed. */
   hasSeenGap = false
+  /** No record that the batches have shown to be removed is at this offset or beyond. */
+  gapEndOffset = 0
   readonly log: ComparedLog
   readonly #comparison: Comparison
   #bytes: Buffer = Buffer.alloc(0)
@@ -375,8 +377,12 @@ class RecordStream {
     this.#position += batch.length
     const from = this.#loadedEnd
     this.#loadedEnd = Math.max(from, batchNextOffset(batch, 0))
-    this.hasSeenGap ||=
-      this.#loadedEnd - Math.min(from, batchBaseOffset(batch, 0)) > batchRecordCount(batch, 0)
+    const baseOffset = batchBaseOffset(batch, 0)
+    const isSparse = this.#loadedEnd - baseOffset > batchRecordCount(batch, 0)
+    if (isSparse || baseOffset > from) {
+      this.hasSeenGap = true
+      this.gapEndOffset = isSparse ? this.#loadedEnd : baseOffset
+    }
     if (!this.#filter.accepts(batch, 0) || this.#loadedEnd === from) return
     // An emptied batch can keep its codec, and has nothing to decompress.
     if (batchRecordCount(batch, 0) > 0) this.batch = batch
