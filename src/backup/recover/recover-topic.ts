@@ -28,7 +28,7 @@ import {
 import { type ScannedPartition, scanHistory } from './scan-history.ts'
 import { type OtherTopic, type SelectedBackups, selectBackups } from './select-backups.ts'
 import type { GapReason, OffsetRange } from './source-reader.ts'
-import { describeErasures, listTargetErasures } from './target-erasures.ts'
+import { describeErasures, digestOfErasures, listTargetErasures } from './target-erasures.ts'
 import { TopicHistory } from './topic-history.ts'
 
 /** One transaction is written while the next is read, so twice this much is in memory. */
@@ -135,7 +135,7 @@ class Recovery {
     if (resumed === null) for (const note of describeSources(topic, backups, history)) log(note)
     else log(`resuming the recovery into ${target.name}`)
     const plan = resumed?.plan ?? {
-      ...{ request, topicId: backups.topicId },
+      ...{ request, topicId: backups.topicId, erasuresDigest: digestOfErasures(erasures) },
       // A later backup must not become the one before this time.
       atMs: Math.max(
         0,
@@ -148,7 +148,8 @@ class Recovery {
         ? await this.#start(history, plan, backups.timestampMax)
         : await this.#resume(history, resumed.progress)
     const isComplete = await this.#copy(history, plan, progress, scanned, filter)
-    log(describeErasures(target.name, erasures, await listTargetErasures(cluster, [topic, target.name])))
+    const erasuresAfter = await listTargetErasures(cluster, [topic, target.name])
+    log(describeErasures(target.name, plan.erasuresDigest, erasures, erasuresAfter))
     const partitions = progress.map(
       ({ start, offset, missing, ending, openTransactionCount, conflict }, partition) => ({
         ...{ partition, from: start, to: offset, missing },

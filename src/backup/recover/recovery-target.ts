@@ -43,6 +43,8 @@ const isPlan = objectOf({
   targetId: boundedString(22),
   /** The time that selects the backups. */
   atMs: integerInRange(0),
+  /** `digestOfErasures` at the start of the first run. */
+  erasuresDigest: boundedString(22),
 })
 
 /** The description of what a recovery copies. */

@@ -4,6 +4,7 @@ import type { Cluster } from '../../kafka-client/cluster.ts'
 import { isKeyErasure, type KeyErasure } from '../../model/broker/erasure.ts'
 import { LINK_ACL_TOPIC } from '../../model/broker/link.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
+import { sha256Hex } from '../repository/pack-file-writer.ts'
 import { RecoveryError } from './recovery-target.ts'
 
 /** The erasure requests of the cluster into which a topic is recovered. */
@@ -75,12 +76,28 @@ export async function readTargetErasure(
   throw new RecoveryError(`the cluster has sent an invalid erasure request ${id}`)
 }
 
-/** Returns a message about the requests that a run has applied, given the lists at its start and at its end. */
-export function describeErasures(target: string, before: TargetErasures, after: TargetErasures): string {
+/** Returns a text that differs if the lists do. Unlike a list, it always fits into the stored progress. */
+export function digestOfErasures({ names, doubt }: TargetErasures): string {
+  const text = JSON.stringify([[...names.keys()].sort(), doubt])
+  return sha256Hex(Buffer.from(text)).slice(0, 22)
+}
+
+/**
+ * Returns a message about the requests that a recovery has applied, given the lists at the start and the end of this run.
+ * @param firstDigest that of the first run's list. The records of that run lack only those requests.
+ */
+export function describeErasures(
+  target: string,
+  firstDigest: string,
+  before: TargetErasures,
+  after: TargetErasures,
+): string {
   const remedy = `so ${target} can have erased records: erase their keys again`
   const doubt = before.doubt ?? after.doubt
   if (doubt !== null) return `could not read all erasure requests of this cluster (${doubt}), ${remedy}`
   const added = [...after.names.keys()].find((id) => !before.names.has(id))
   if (added !== undefined) return `erasure request ${added} came during the recovery, ${remedy}`
+  if (digestOfErasures(before) !== firstDigest)
+    return `an erasure request has expired, was unreadable or came during the recovery, ${remedy}`
   return `applied the erasure requests in the backups, and the ${before.names.size} that this cluster has for the topic`
 }

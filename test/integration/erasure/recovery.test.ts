@@ -75,6 +75,17 @@ it.each(['the same cluster', 'its mirror'])(
   },
 )
 
+it('warns about a request that came after the first run', async () => {
+  const { cluster, repository } = await startWithBackup()
+  await recover(cluster, repository)
+  expect((await recover(cluster, repository)).notes).toMatch(/resuming.*the 0 that this cluster has/s)
+  await cluster.api.call('POST', '/v1/erasures', { keys: ['k'], topics: ['orders'], confirm: true })
+  expect(await recover(cluster, repository)).toEqual({
+    count: 2,
+    notes: expect.stringMatching(/came during the recovery, so recovered can have erased records/),
+  })
+})
+
 it.each([
   ['may not read the requests', /could not read all erasure requests .*__millrace_links/],
   ['finds a new request at its end', /came during the recovery, so recovered can have erased records/],
