@@ -29,6 +29,11 @@ export function selectsTopic(link: Link, sourceName: string): boolean {
   return !names.some(looksInternal) || matchesAny(link.topics.filter(looksInternal), sourceName)
 }
 
+/** Returns whether a link selects the source topic whose mirror would have this name. */
+export function selectsLocalName(link: Link, name: string): boolean {
+  return name.startsWith(link.prefix) && selectsTopic(link, name.slice(link.prefix.length))
+}
+
 /** Returns whether a link copies the offsets of a group. */
 export function selectsGroup({ groups, excludedGroups = [] }: Link, groupId: string): boolean {
   return matchesAny(groups, groupId) && !matchesAny(excludedGroups, groupId)
@@ -39,9 +44,7 @@ export function hasLink(image: Pick<MetadataImage, 'links' | 'topics'>, name: st
   const topic = image.topics.get(name)
   if (topic !== undefined && mirrorOf(topic.configs) !== null) return true
   const links = Array.from(image.links.keys(), (linkName) => linkOf(image, linkName)!)
-  return links.some(
-    (link) => name.startsWith(link.prefix) && selectsTopic(link, name.slice(link.prefix.length)),
-  )
+  return links.some((link) => selectsLocalName(link, name))
 }
 
 /** Returns the link that would create a mirror with this name if its source had the topic, or null if there is none. */
@@ -50,7 +53,7 @@ export function reservingLinkOf(image: Pick<MetadataImage, 'links'>, name: strin
     const link = linkOf(image, linkName)!
     const sourceName = name.slice(link.prefix.length)
     const isPromoted = link.isPromoted || link.promotedTopics?.includes(sourceName)
-    if (!isPromoted && name.startsWith(link.prefix) && selectsTopic(link, sourceName)) return linkName
+    if (!isPromoted && selectsLocalName(link, name)) return linkName
   }
   return null
 }

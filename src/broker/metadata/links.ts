@@ -37,6 +37,8 @@ const SELECTION = {
   topics: TEXTS,
   excludedTopics: optional(TEXTS),
   promotedTopics: optional(TEXTS),
+  formerTopicIds: optional(TEXTS),
+  inheritedTopicIds: optional(TEXTS),
   isPromoted: optional(booleanValue),
   prefix: TEXT,
 }

@@ -111,6 +111,10 @@ export interface Link {
   readonly excludedTopics?: readonly string[]
   /** The source names of the topics that were promoted one by one. They are never mirrored again. */
   readonly promotedTopics?: readonly string[]
+  /** The IDs of the local topics, also deleted ones, that can have records of the link and that it no longer selects. */
+  readonly formerTopicIds?: readonly string[]
+  /** The IDs of the local topics that have ACLs from a deleted link with this name and source. This link leaves those alone. */
+  readonly inheritedTopicIds?: readonly string[]
   /** Whether the whole link was promoted or failed over. Only its services continue. */
   readonly isPromoted?: boolean
   /** By partition, the offsets at which an operator has accepted that only one cluster has a record. */

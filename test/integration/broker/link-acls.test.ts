@@ -5,6 +5,7 @@ import { MetadataSecurityStore } from '../../../src/broker/auth/metadata-securit
 import { LINK_DEFINITION, linkOf } from '../../../src/broker/metadata/links.ts'
 import { alterConfigsCommand } from '../../../src/broker/metadata/metadata-command.ts'
 import { mirrorOf } from '../../../src/broker/options/mirror-configs.ts'
+import { deleteTopic } from '../../../src/kafka-client/admin/topic-admin.ts'
 import { Cluster } from '../../../src/kafka-client/cluster.ts'
 import type { Operation } from '../../../src/model/security/access-control.ts'
 import { AclAuthorizer } from '../../../src/security/acl/acl-authorizer.ts'
@@ -293,6 +294,41 @@ it('grants the writes of the last sync in a failover, without the source and aft
     'l',
     'topic|literal|Role:staff@l|*|orders|allow|write',
   ])
+})
+
+it.each(['resumed', 'paused'])(
+  "grants nothing on a local topic that took a mirror's name, if the link is %s",
+  async (state) => {
+    const [, b] = await linkWithProducers()
+    await runLink(b, 'pause l')
+    await deleteTopic(b.kafka, 'other')
+    await runLink(b, 'alter l --exclude other')
+    await b.create('other')
+    if (state === 'resumed') {
+      await runLink(b, 'resume l')
+      await eventually(async () => expect(usersWith(b, 'read', 'other')).toEqual([]))
+    }
+    await call(b, 'POST', 'links/l/failover', { grant_writes: true })
+    expect(writers(b)).toEqual(['ann,bob', ''])
+  },
+)
+
+it('keeps the ACLs of a topic that a deleted link with its name has promoted', async () => {
+  const [a, b] = await linkWithProducers()
+  await call(b, 'POST', 'links/l/failover', { grant_writes: true })
+  const readers = usersWith(b, 'read', 'orders')
+  await runLink(b, 'delete l')
+  await a.create('later')
+  await call(b, 'PUT', 'links/l', {
+    bootstrap: [a.address],
+    topics: ['later'],
+    copy_acls: true,
+    login: LOGIN,
+  })
+  await runLink(b, 'alter l --exclude other')
+  await b.nextRound()
+  expect(readers).not.toEqual([])
+  expect(usersWith(b, 'read', 'orders')).toEqual(readers)
 })
 
 it('grants nothing for a promotion that is not complete', async () => {

@@ -36,23 +36,28 @@ async function hasRecordsOf(cluster: LinkedCluster, writer: LinkedCluster): Prom
   return Buffer.concat(batches).includes(writer.address)
 }
 
+async function startWithArchivedMirror(...others: string[]) {
+  const store = new FaultyStore()
+  const settings = {
+    ...SETTINGS,
+    'remote.storage.url': '/archive',
+    'log.retention.check.interval.ms': '50',
+  }
+  const [a, b] = await Promise.all([
+    start(),
+    LinkedCluster.start({ settings, dependencies: { archiveStore: store } }),
+  ])
+  for (const name of ['orders', ...others]) await a.create(name, 1)
+  await b.mirror(a)
+  await alterConfigs(b.kafka, { kind: 'topic', name: 'orders' }, new Map(Object.entries(TIERED)))
+  await eventually(async () => expect(await objectsWithMarker(store, a.address)).toBe(1))
+  return { a, b, store }
+}
+
 it.each(['copied again', 'gone at the source'])(
   'erases the archived objects of a deleted mirror whose topic is %s',
   async (fate) => {
-    const store = new FaultyStore()
-    const settings = {
-      ...SETTINGS,
-      'remote.storage.url': '/archive',
-      'log.retention.check.interval.ms': '50',
-    }
-    const [a, b] = await Promise.all([
-      start(),
-      LinkedCluster.start({ settings, dependencies: { archiveStore: store } }),
-    ])
-    await a.create('orders', 1)
-    await b.mirror(a)
-    await alterConfigs(b.kafka, { kind: 'topic', name: 'orders' }, new Map(Object.entries(TIERED)))
-    await eventually(async () => expect(await objectsWithMarker(store, a.address)).toBe(1))
+    const { a, b, store } = await startWithArchivedMirror()
     await b.link('pause l')
     await deleteTopic(b.kafka, 'orders')
     const report = await erase(a)
@@ -62,6 +67,27 @@ it.each(['copied again', 'gone at the source'])(
     expect(await objectsWithMarker(store, a.address)).toBe(0)
   },
 )
+
+it.each([
+  ['alter l --exclude orders', 'delete', 'alter l --exclude orders,other'],
+  ['pause l', 'delete', 'alter l --topics payments', 'resume l'],
+  ['failover l --topics orders', 'delete'],
+])('reports no request as done while the archive has a deleted mirror, after %s', async (...steps) => {
+  const { a, b, store } = await startWithArchivedMirror('payments')
+  for (const step of steps)
+    if (step === 'delete') await deleteTopic(b.kafka, 'orders')
+    else expect(await b.link(step)).toMatchObject({ exitCode: 0 })
+  const report = await erase(a)
+  for (const cluster of [a, b])
+    await eventually(async () =>
+      expect(erasuresOf(partsOf(cluster).metadata.image)).toMatchObject([
+        { completion: { removedDisks: [] } },
+      ]),
+    )
+  await b.expectProblem('orders', /reports none as done/)
+  await b.nextRound()
+  expect([report(), await objectsWithMarker(store, a.address)]).toEqual(['pending', 1])
+})
 
 it.each(['promoted', 'deleted at the source'])(
   'reports no request as done while a mirror is %s',

@@ -1,6 +1,7 @@
+import { type Uuid, uuidToString } from '../../../base/uuid.ts'
 import type { Link } from '../../../model/broker/link.ts'
 import { ACL_WILDCARD } from '../../../security/acl/acl-binding.ts'
-import { selectsGroup } from '../../metadata/link-selection.ts'
+import { selectsGroup, selectsLocalName } from '../../metadata/link-selection.ts'
 import type { LocalAccess, Target } from './acl-plan.ts'
 import type { MirrorTopic } from './link-context.ts'
 import { type SourceAccess, TEXT_LENGTH_MAX } from './source-acls.ts'
@@ -20,7 +21,7 @@ export interface Selection {
 
 /** By local name: the topics of this cluster, the link's mirrors, and the source's topics after its ACLs were read. */
 interface Topics {
-  readonly local: ReadonlyMap<string, unknown>
+  readonly local: ReadonlyMap<string, { readonly id: Uuid }>
   readonly mirrors: readonly MirrorTopic[]
   readonly listed: readonly { readonly name: string; readonly topicId: string }[]
 }
@@ -35,6 +36,7 @@ export function* targetsOf(
 ): Iterable<Target> {
   const topicIds = new Map(listed.map(({ name, topicId }) => [name, topicId]))
   const promoted = new Set(link.promotedTopics?.map((name) => link.prefix + name))
+  const inherited = new Set(link.inheritedTopicIds)
   const topics = new Map<string, Target>()
   const add = (name: string, sourceName: string, state: Target['state']) => {
     // The ACLs of a topic are the operator's from the decision to promote it, also while it is being sealed.
@@ -47,7 +49,13 @@ export function* targetsOf(
     if (selection.attaches || !local.has(name))
       add(name, sourceName, local.has(name) ? 'following' : 'planned')
   // Otherwise, a local topic that takes the name of a deleted mirror would be open to the source's users.
-  for (const name of copies.topic.keys()) if (!local.has(name)) add(name, name, 'dropped')
+  for (const name of copies.topic.keys()) {
+    const id = local.get(name)?.id
+    // No user can create a topic with a selected name, so such a topic was promoted or waits to be attached.
+    const isKept =
+      id !== undefined && (link.isPromoted || selectsLocalName(link, name) || inherited.has(uuidToString(id)))
+    if (!isKept) add(name, name, 'dropped')
+  }
   yield* topics.values()
   const named = source.acls.flatMap(({ type, pattern, name }) =>
     type === 'group' && pattern === 'literal' ? name : [],

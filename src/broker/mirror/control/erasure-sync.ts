@@ -47,6 +47,7 @@ import {
   partitionStatusOf,
   submitEach,
 } from './link-context.ts'
+import { filledTopicsOf } from './link-history.ts'
 import { errorProblem, LinkError, type LinkProblem, warningProblem } from './link-problem.ts'
 
 const REQUESTS_MAX = 50_000
@@ -56,7 +57,7 @@ const STEPS_PER_ROUND_MAX = 50
 const INVALID_AT_SOURCE =
   "the source has an invalid erasure request, which can cover any topic: see 'millrace cluster health' there"
 const UNLISTED =
-  "the source's erasure requests do not reach this topic, so the link reports none as done: run 'millrace erase' in this cluster too"
+  "the source's erasure requests do not reach this topic, or the archive of a deleted one with its name, so the link reports none as done: run 'millrace erase' in this cluster too"
 
 /** A local topic to which the source's requests for its name apply. */
 interface Target {
@@ -95,13 +96,9 @@ export class ErasureCopier {
         .filter(({ name }) => mirrorNames.has(name) || reservingLinkOf(image, name) === link.name)
         .map(({ id, name }) => ({ id, name, sourceTopicId: null })),
     ]
-    // These have records of the source, but the source's requests no longer reach them.
-    const unlisted = [
-      ...[...mirrorNames].filter((name) => !names.has(name)),
-      ...(link.promotedTopics ?? [])
-        .map((name) => link.prefix + name)
-        .filter((name) => image.topics.has(name)),
-    ]
+    // These can have records of the source, but the source's requests no longer reach them.
+    const targetIds = new Set(targets.map(({ id }) => id))
+    const unlisted = filledTopicsOf(image, link).flatMap(({ id, name }) => (targetIds.has(id) ? [] : name))
     const plan = await this.#list(link, targets, unlisted, problems)
     if (plan?.isAwaited && unlisted.length > 0) problems.push(warningProblem('topic', unlisted[0]!, UNLISTED))
     const steps = plan?.steps(unlisted.length > 0) ?? []

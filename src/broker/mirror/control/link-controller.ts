@@ -20,6 +20,7 @@ import {
   storedLink,
   storeLink,
 } from './link-context.ts'
+import { withHistory } from './link-history.ts'
 import {
   errorProblem,
   failureOf,
@@ -273,7 +274,7 @@ export class LinkController {
       throw new LinkError('conflict', `cannot save link ${name}: ${formatProblems(errors)}`)
     const saved = { ...link, sourceClusterId: check?.sourceClusterId ?? previous!.sourceClusterId }
     const attached = check?.topics.filter(({ action }) => action === 'attach') ?? []
-    await this.#syncOf(name).changes.run(async () => {
+    const stored = await this.#syncOf(name).changes.run(async () => {
       if (!isSameJson(linkOf(context.metadata.image, name), previous))
         throw new LinkError('conflict', `link ${name} was changed in the meantime: try again`)
       const mirrors = mirrorTopicsOf(context, name)
@@ -287,9 +288,11 @@ export class LinkController {
       if (denial !== null) throw new LinkError('conflict', `cannot save link ${name}: ${denial}`)
       // The source can have further topics that the new patterns select.
       if (!keepsSelection) this.#syncOf(name).covered = null
-      await storeLink(context, name, saved)
+      const next = await withHistory(context, saved, previous)
+      await storeLink(context, name, next)
+      return next
     })
-    if (attached.length > 0) await this.#attach(saved, attached)
+    if (attached.length > 0) await this.#attach(stored, attached)
     void this.#reconcile(name)
     return worstOf(check?.problems ?? [])
   }

@@ -5,6 +5,7 @@ import { readLocalAccess } from './acl-plan.ts'
 import { aclOf } from './acl-rules.ts'
 import { type LinkContext, storedLink } from './link-context.ts'
 import { LinkError } from './link-problem.ts'
+import { linkedTopicsOf } from './link-verify.ts'
 
 /**
  * Resolves to the pending `write` rules of a link's topics (ADR 136). With `grant`, it first grants those of the
@@ -26,8 +27,10 @@ export async function settlePendingWrites(
   const link = storedLink(context, linkName)
   const { copies } = await new TimeSlice(environment).run(readLocalAccess(security.tables, link))
   const promoted = new Set(link.promotedTopics?.map((name) => link.prefix + name))
+  // A paused link has not dropped the copies of a deleted mirror, whose name a local topic can have taken.
+  const linked = new Set(linkedTopicsOf(context, link, null).map(({ name }) => name))
   const pending = [...copies.topic]
-    .filter(([topic]) => metadata.image.topics.has(topic) && (chosen?.includes(topic) ?? true))
+    .filter(([topic]) => linked.has(topic) && (chosen?.includes(topic) ?? true))
     .flatMap(([topic, rules]) => rules.filter(({ isPending }) => isPending).map((rule) => ({ topic, rule })))
   const isGranted = (topic: string) => grant !== null && (link.isPromoted === true || promoted.has(topic))
   const aclsOf = (isPending: boolean) =>

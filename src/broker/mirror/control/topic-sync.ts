@@ -4,6 +4,7 @@ import type { Operation } from '../../../model/security/access-control.ts'
 import type { Permission } from '../../../model/security/permissions.ts'
 import { callerOf } from '../../auth/owner-authorizer.ts'
 import { erasedMirrorMessage, isErasedMirror } from '../../metadata/erased-mirrors.ts'
+import { selectsLocalName } from '../../metadata/link-selection.ts'
 import {
   type ConfigAlteration,
   defaultTopicCreation,
@@ -32,6 +33,9 @@ export function topicObstacle(
     return `it is already a mirror of link ${mirror.link}`
   if (mirror !== undefined && mirror.topicId !== topicId)
     return 'the source has deleted the topic and created it again, so the mirror has the only copy of the old records: fail it over, or export them and delete it'
+  // A round can have listed it while it was still a mirror.
+  if (local === undefined && !selectsLocalName(link, name))
+    return 'it was deleted, and the link does not select it'
   if (local === undefined && isErasedMirror(context.metadata.image, name))
     return erasedMirrorMessage(link.name, name)
   return ownerDenial(context, link, onTopic(name, 'create'))
