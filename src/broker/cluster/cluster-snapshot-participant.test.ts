@@ -34,7 +34,7 @@ function createFixture(partitions: readonly ReturnType<typeof fakePartition>[] =
 
 it('omits a partition whose leadership cannot be confirmed', async () => {
   const { participant } = createFixture([fakePartition(0, true), fakePartition(1, false)])
-  expect(await participant.committedRanges()).toEqual([['id', 0, 3, 2, 7, true, null, null]])
+  expect(await participant.committedRanges()).toEqual([['id', 0, 3, 2, 7, true, null]])
 })
 
 it('pauses commits for one snapshot at a time and reports the duration of the pause', () => {
