@@ -179,7 +179,9 @@ class PartitionJoin {
     this.#copiedEnd = local.to
     this.#sources = [local]
     if (archived === null) return
-    const { source } = archived
+    const { source, state } = archived
+    // The empty log of a mirror that is being copied again starts at 0, also if the partition has deleted records.
+    if (!isNotEmpty(local)) this.#start = Math.max(this.#start, state.startOffset)
     const referenced = { ...source, to: local.from }
     this.#sources.push(referenced)
     if (this.#selected.hasEarlier) this.holes = await findHoles(source.index, referenced)

@@ -1,6 +1,8 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { LinkQueries, mirrorReportsOf } from '../../../src/broker/erasure/link-queries.ts'
-import { erasuresOf } from '../../../src/broker/erasure/stored-erasure.ts'
+import { deferredErasuresOf, erasuresOf } from '../../../src/broker/erasure/stored-erasure.ts'
+import { MirrorPartition } from '../../../src/broker/mirror/fetch/mirror-partition.ts'
+import { MirrorStopped } from '../../../src/broker/mirror/fetch/mirror-steps.ts'
 import { alterConfigs } from '../../../src/kafka-client/admin/config-admin.ts'
 import { deleteTopic } from '../../../src/kafka-client/admin/topic-admin.ts'
 import { runCli } from '../../support/clients/run-cli.ts'
@@ -112,17 +114,16 @@ it.each(['promoted', 'deleted at the source'])(
   },
 )
 
-it("erases the records of a stopped mirror beyond the source's end offsets", async () => {
+/** Stops a mirror of five records, whose source then reports that each request ends at offset 2. */
+async function startStoppedMirror(state: MirrorStopped['state']) {
   const [a, b] = await Promise.all([start(), start()])
   await a.create('orders', 5)
   await b.mirror(a)
-  await b.link('pause l')
-  for (const count of [3, 1]) await a.produce('orders', count)
-  const topics = [{ name: 'orders', partitions: [{ partitionIndex: 0, offset: 8 }] }]
-  await a.kafka.sendToAny('DeleteRecords', { timeoutMs: 5_000, topics })
-  await b.link('resume l')
+  const receive = vi
+    .spyOn(MirrorPartition.prototype, 'receive')
+    .mockRejectedValue(new MirrorStopped(state, 'stopped'))
+  onTestFinished(() => receive.mockRestore())
   await b.expectStatus({ state: 'stopped' })
-  // The source reports the end that it would have after a rollback of its disks.
   const { describe } = LinkQueries.prototype
   const spy = vi.spyOn(LinkQueries.prototype, 'describe').mockImplementation(function (
     this: LinkQueries,
@@ -131,8 +132,23 @@ it("erases the records of a stopped mirror beyond the source's end offsets", asy
     return { ...describe.apply(this, args), topics: [{ endOffsets: [2], partitions: null }] }
   })
   onTestFinished(() => spy.mockRestore())
+  return { a, b }
+}
+
+it("erases the records of a diverged mirror beyond the source's end offsets", async () => {
+  const { a, b } = await startStoppedMirror('diverged')
   await untilDone(await erase(a))
   expect(await hasRecordsOf(b, a)).toBe(false)
+})
+
+it('waits for an overtaken mirror with later records, which can be newer than the request', async () => {
+  const { a, b } = await startStoppedMirror('overtaken')
+  const report = await erase(a)
+  await eventually(async () => expect(report()).toBe('pending'))
+  for (let count = 0; count < 3; count++) await b.nextRound()
+  const { image } = partsOf(b).metadata
+  expect(erasuresOf(image)).toEqual([])
+  expect(deferredErasuresOf(image, 'l')).toMatchObject([{ topics: [{ endOffsets: [2] }] }])
 })
 
 it("applies the source's requests during a failback, and rejects its own", async () => {

@@ -1,4 +1,5 @@
 import { type Uuid, uuidFromString } from '../../../src/base/uuid.ts'
+import { archiveStatesOf } from '../../../src/broker/archive/archive-state.ts'
 import { erasureOf, erasuresOf } from '../../../src/broker/erasure/stored-erasure.ts'
 import { checkClusterHealth } from '../../../src/kafka-client/admin/cluster-health.ts'
 import { isBatchCrcValid, validateBatchHeader } from '../../../src/protocol/record-batch.ts'
@@ -6,7 +7,7 @@ import type { BrokerHost } from '../cluster/broker-host.ts'
 import { COMMITTED, EARLIEST, offsetOf, readPartition } from '../cluster/consumers.ts'
 import type { FetchedRecord } from '../cluster/fetched-records.ts'
 import { Violation } from '../cluster/violation.ts'
-import { type PartitionModel, type TopicModel, valuesIn } from './model.ts'
+import { type PartitionModel, type TopicModel, valuesIn, type Written } from './model.ts'
 import type { Site } from './site.ts'
 
 /** The time in which a broker notices that it has another archive. */
@@ -18,6 +19,8 @@ export class Auditor {
   /** The values on each broker's disk at the last audit, in the timeline `#branch`. */
   readonly #localValues = new Map<BrokerHost, Set<string>>()
   #branch = 0
+  /** The live values beyond the end of a folder, which a leader uploads again (concepts/tiered-storage.md, "repeated"). */
+  readonly #repeated = new Set<string>()
 
   constructor(site: Site) {
     this.#site = site
@@ -42,10 +45,20 @@ export class Auditor {
       site.expired.add(value)
       if (elsewhere.has(value) || site.model.erasable.has(value)) continue
       if (site.model.written.get(value)!.offset === null) continue
+      if (this.#repeated.has(`${key.slice(0, key.lastIndexOf('/') + 1)} ${value}`)) continue
       const sinceMs = site.nowMs - (site.model.releasedMs.get(value) ?? site.nowMs)
       if (sinceMs < site.deleteDelayMs)
         site.simulation.fail(new Violation(`an object was removed too early: ${value} in ${key}`))
     }
+  }
+
+  #noteRepeated(required: readonly Written[]): void {
+    for (const { broker } of this.#site.simulation.hosts)
+      for (const { state } of broker ? archiveStatesOf(broker.mirrors.dependencies.metadata.image) : [])
+        for (const { path, endOffset, isDraft } of state.folders)
+          for (const { topicId, partition, offset, value } of endOffset === null || isDraft ? [] : required)
+            if (path.includes(`/${topicId}/${partition}/`) && offset! >= endOffset!)
+              this.#repeated.add(`${path} ${value}`)
   }
 
   /** @throws Violation */
@@ -60,6 +73,7 @@ export class Auditor {
     const required = [...model.timeline.topics.values()].flatMap((topic) =>
       topic.partitions.flatMap((partition) => model.required(topic, partition)),
     )
+    this.#noteRepeated(required)
     const removed = valuesIn(site.removed.values())
     for (const [index, host] of simulation.hosts.entries()) {
       const files = [...disks[index]!]

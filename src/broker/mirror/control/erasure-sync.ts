@@ -38,7 +38,6 @@ import { admitCopy, ErasurePlan, type ErasureStep, type Listing, ORIGIN_LENGTH }
 import { requestFromMillrace } from './link-api.ts'
 import {
   auditAsOwner,
-  isStoppedForGood,
   type LinkAccess,
   type LinkContext,
   mirrorTopicsOf,
@@ -330,8 +329,10 @@ export async function startDeferredErasures(
         // The request must never cover a record that is written after a promotion.
         if (status.state === 'sealed') return Math.min(end, status.endOffset!)
         // The log can have a history that the source has lost, whose offsets say nothing about the request.
-        if (isStoppedForGood(status)) return status.endOffset!
+        if (status.state === 'diverged') return status.endOffset!
         const localEnd = status.endOffset ?? 0
+        // No further record arrives. If it has more, only a repair shows whether those are newer than the request.
+        if (status.state === 'overtaken' && localEnd <= end) return localEnd
         isWaiting ||= localEnd < end || (localEnd > end && status.state !== 'mirroring')
         return end
       })

@@ -83,8 +83,10 @@ export async function findDifference(pair: Pair, address: PartitionAddress): Pro
     const extra = textOf(a.filter(isKept), isLatestOnly).find((text) => !all.has(text))
     return extra === undefined ? null : `${verb} ${extra}`
   }
+  const { wasCompacted, wasDamaged } = pair.topics.get(address.topic)!
   return (
-    findExtra(ours, theirs, pair.topics.get(address.topic)!.wasCompacted, 'has') ??
+    // concepts/links.md, "The comparison": a later record with the same key settles a record that the source lacks.
+    findExtra(ours, theirs, wasCompacted || wasDamaged === true, 'has') ??
     findExtra(theirs, ours, isCompacted, 'lacks') ??
     (mirror.log.endOffset === source.log.endOffset ? null : `ends at offset ${mirror.log.endOffset}`)
   )

@@ -24,6 +24,8 @@ export interface TopicModel {
   readonly name: string
   partitionCount: number
   wasCompacted: boolean
+  /** Whether a log repair has removed a record in either cluster. */
+  wasDamaged?: true
   /** Whether either cluster has ever tiered the topic, which can then not be compacted. */
   wasTiered: boolean
 }

@@ -284,6 +284,7 @@ export async function damageMirror(pair: Pair, address: PartitionAddress): Promi
   pair.log(`mirror: damage ${record.id}, and repair the log with --accept-loss`)
   if (await pair.simulation.clock.freezeDuring(discardRecord(host!.disk, directory, record.value!))) {
     pair.modelOf(address).wasDamaged = true
+    pair.topics.get(address.topic)!.wasDamaged = true
     pair.count('damaged record')
   }
   await pair.endFaults()
