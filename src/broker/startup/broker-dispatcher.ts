@@ -1,4 +1,5 @@
 import { filterInBackground } from '../../base/background-scan.ts'
+import { withTimeout } from '../../base/timing.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { ALLOW_ALL_AUTHORIZER } from '../../model/security/access-control.ts'
 import { createTopicVisibility } from '../../model/security/permissions.ts'
@@ -29,13 +30,15 @@ import type { MetadataImage } from '../metadata/metadata-image.ts'
 import { resolveByDns } from '../net/host-connection-limits.ts'
 import type { RequestDispatcher } from '../net/request-dispatcher.ts'
 import { createDispatcher } from '../net/request-dispatcher.ts'
-import type { BrokerOptions } from '../options/broker-options.ts'
 import { mirrorOf } from '../options/mirror-configs.ts'
 import { enabledSourceOptions } from '../options/service-topic-configs.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { createUserShareConfig } from '../service-host/service-memory-config.ts'
 import type { BrokerComponents, ResolvedSettings } from './broker-components.ts'
+
+/** How long FindCoordinator waits for the local logs of a new internal topic. */
+const OPEN_WAIT_MS = 1_000
 
 /**
  * Creates the dispatcher with the handlers and authorization guards of every Kafka API that this broker
@@ -74,8 +77,8 @@ export function createBrokerDispatcher(
       authorizer === null ? undefined : createTopicVisibility(authorizer, connection),
     createTopics: (request, context) =>
       dispatcher.guardedHandler('CreateTopics')(withoutReservedTopics(request, image), context),
-    groupLocator: createCoordinatorLocator(coordinator.host, OFFSETS_TOPIC, options, components),
-    transactionLocator: createCoordinatorLocator(transactions.host, TRANSACTION_TOPIC, options, components),
+    groupLocator: createCoordinatorLocator(coordinator.host, OFFSETS_TOPIC, settings, components),
+    transactionLocator: createCoordinatorLocator(transactions.host, TRANSACTION_TOPIC, settings, components),
   })
   const dispatcher: RequestDispatcher = createDispatcher({
     environment,
@@ -174,11 +177,17 @@ function createTopicLookup({ metadata: { image }, registry }: BrokerComponents) 
 function createCoordinatorLocator(
   host: Omit<CoordinatorLocator, 'leaderOf'>,
   topic: string,
-  options: BrokerOptions,
+  { options, environment }: ResolvedSettings,
   { metadata, localTopics: partitions }: BrokerComponents,
 ): CoordinatorLocator {
   return {
-    ensureTopic: () => host.ensureTopic(),
+    ensureTopic: async () => {
+      const topicId = metadata.image.topics.get(topic)?.id
+      if (topicId === undefined) return host.ensureTopic()
+      // Another request can have just created the topic. NOT_COORDINATOR would then crash librdkafka's admin client.
+      await withTimeout(environment, OPEN_WAIT_MS, partitions.whenOpen(topicId), false)
+      return true
+    },
     partitionOf: (key) => host.partitionOf(key),
     leaderOf: (index, connection) => {
       const topicImage = metadata.image.topics.get(topic)

@@ -112,6 +112,18 @@ describe('link promote', () => {
     expect(await b.link(`${PROMOTE} --timeout 5s`)).toEqual(success(/promoted/))
   })
 
+  it("does not wait for the link's throttle", async () => {
+    const [a, b] = await startPair({ 'segment.ms': '604800000' })
+    const producer = new Producer(a.kafka, {})
+    for (let count = 0; count < 3; count++) await producer.send('orders', { value: Buffer.alloc(100_000) })
+    await producer.close()
+    // The copy fetches its last batch again, which must not use up the throttle.
+    await a.produce('orders')
+    await b.expectStatus({ mirror_topics: [{ partitions: [{ end_offset: 9 }] }] })
+    await b.link('alter l --throttle 2KB')
+    expect(await b.link(`${PROMOTE} --timeout 20s`)).toEqual(success(/promoted/))
+  })
+
   it('names an accepted gap, and so does a later link verify', async () => {
     const [, b] = await startPair()
     await damageMirror(b)

@@ -19,3 +19,5 @@ it('is deterministic for a given seed with links', async () => {
 
 harnessTests(`lifecycle --all-pairs --runs ${sized(10, 100)}`)
 harnessTests(`lifecycle --links --all-pairs --runs ${sized(5, 100)}`)
+// A recovery from a tiered mirror whose backup follows `--copy-again` at once.
+harnessTests('lifecycle --links --seed 910085 --runs 1')

@@ -40,8 +40,8 @@ export interface ComparedSource {
   readonly comparisonTurns: SerialQueue
   /** Resolves to the log start offset and the last stable offset. */
   rangeOf(address: TopicPartition): Promise<OffsetRange>
-  /** Fetches committed records, within the link's throttle. */
-  read(address: TopicPartition, offset: number, bytesMax: number): Promise<FetchOutcome>
+  /** Fetches committed records, within the link's throttle unless `isUrgent`. */
+  read(address: TopicPartition, offset: number, bytesMax: number, isUrgent: boolean): Promise<FetchOutcome>
 }
 
 /** The comparison that a caller needs. */
@@ -75,6 +75,8 @@ interface Run {
   message: string | null
   /** Aborted when the throttle no longer applies. */
   readonly unthrottled: AbortController
+  /** Set once a promotion waits for it. The source's clients have stopped, so the link's throttle only prolongs their outage. */
+  isUrgent: boolean
 }
 
 /** Returns the part of a log that ends at `endOffset` which must be compared now, or null if the `last` run is enough. */
@@ -139,6 +141,7 @@ export class PartitionVerifier {
     const plan = planRun(this.#run, wanted, endOffset, this.#environment.monotonicMs())
     // A promotion must not wait for the throttle of an abandoned `link verify`.
     if (plan !== null || wanted.throttle === null) this.#run?.unthrottled.abort()
+    if (this.#run !== null) this.#run.isUrgent ||= wanted.isToEnd
     if (plan === null) return
     const offset = Math.max(plan.startOffset, partition.startOffset)
     const run: Run = {
@@ -149,6 +152,7 @@ export class PartitionVerifier {
       endOffset,
       message: null,
       unthrottled: new AbortController(),
+      isUrgent: wanted.isToEnd,
     }
     this.#run = run
     try {
@@ -197,7 +201,7 @@ export class PartitionVerifier {
       const throttle = signal.aborted ? null : wanted.throttle
       await throttle?.rate.wait(signal)
       const outcome = await source
-        .read(address, offset, Math.min(READ_BYTES, throttle?.bytesMax ?? READ_BYTES))
+        .read(address, offset, Math.min(READ_BYTES, throttle?.bytesMax ?? READ_BYTES), run.isUrgent)
         .catch(async (error) => {
           if (isKafkaError(error, 'OFFSET_OUT_OF_RANGE')) [sourceStart] = await source.rangeOf(address)
           throw error

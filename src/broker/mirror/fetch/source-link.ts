@@ -95,16 +95,22 @@ export class SourceLink implements MirrorLink {
     return [starts.get(key)!, ends.get(key)!]
   }
 
-  async read(address: TopicPartition, offset: number, bytesMax: number): Promise<FetchOutcome> {
+  async read(
+    address: TopicPartition,
+    offset: number,
+    bytesMax: number,
+    isUrgent: boolean,
+  ): Promise<FetchOutcome> {
     const { environment } = this.#dependencies
     const { admit, onFetched } = this.#fetchContext()
     // A comparison that delays the copy causes the next gap, and thus the next comparison.
-    while (environment.monotonicMs() < this.#behindUntilMs)
+    while (!isUrgent && environment.monotonicMs() < this.#behindUntilMs)
       await sleep(environment, THROTTLE_WINDOW_SECONDS * 1000)
-    const limits = withoutWait(Math.min(bytesMax, await admit()), READ_COMMITTED)
+    const limits = withoutWait(isUrgent ? bytesMax : Math.min(bytesMax, await admit()), READ_COMMITTED)
     // The loop's connection is busy with a request that waits for records.
     const outcome = await fetchPartition(await this.#open(), address, offset, limits, 'fetch:1')
-    onFetched(outcome.bytes.length, false)
+    if (isUrgent) addTo(this.#shared.fetchedBytes, this.link.name, outcome.bytes.length)
+    else onFetched(outcome.bytes.length, false)
     return outcome
   }
 

@@ -128,6 +128,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['POST /v1/links/l/check', 'alter cluster', { body: { bootstrap: ['source:9092'] }, error: '400' }],
     ['POST /v1/links/l/pause', 'alter cluster', { error: '404' }],
     ['POST /v1/links/l/resume', 'alter cluster', { error: '404' }],
+    ['POST /v1/links/l/verify', 'alter cluster', { body: { max_age_ms: 0 }, error: '404' }],
     ['POST /v1/links/l/promote', 'alter cluster', { error: '404' }],
     ['POST /v1/links/l/failover', 'alter cluster', { error: '404' }],
     ['POST /v1/links/l/repair', 'alter cluster', { body: { action: 'accept_gap' }, error: '404' }],
