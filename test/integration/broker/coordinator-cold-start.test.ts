@@ -7,10 +7,11 @@ it('names no coordinator before it leads, also while another client is creating 
   const api = await AdminApi.start()
   onTestFinished(() => api.stop())
   const [first, second, third] = await Promise.all([api.kafka(), api.kafka(), api.kafka()])
+  const connection = await second.anyConnection()
   const find = { keyType: 0, coordinatorKeys: ['g'] }
   const findAndFetch = async () => {
-    await second.sendToAny('FindCoordinator', find)
-    return second.sendToAny('OffsetFetch', { groupId: 'g', topics: null }, { versionMax: 7 })
+    await connection.request('FindCoordinator', find)
+    return connection.request('OffsetFetch', { groupId: 'g', topics: null }, { versionMax: 7 })
   }
   let fetching: ReturnType<typeof findAndFetch> | undefined
   const { open } = PartitionRegistry.prototype
