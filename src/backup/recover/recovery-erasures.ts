@@ -10,6 +10,7 @@ import {
   withoutStartTime,
 } from '../../model/broker/erasure.ts'
 import { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
+import type { BackupManifest } from '../repository/manifest.ts'
 import { coverEarlierBackup, erasedIdsOf, readErasuresFor } from '../repository/stored-erasures.ts'
 import { readMetadata } from '../restore/backup-reader.ts'
 import type { ReadOptions } from './source-reader.ts'
@@ -74,18 +75,34 @@ export async function readRecoveryErasures(
   const covering = erasures.filter(({ topics }) => topics.some(({ id }) => id === topicId))
   const knownOrigins = new Set([...covering, ...kept].map(originOf))
   const isOwnBackup = (await describeBrokers(cluster)).clusterId === newest.clusterId
+  const foreign: Erasure[] = []
   for (const [id, name] of target.names) {
     const erasure = await readTargetErasure(cluster, id, name, topicId)
     const hasOffsets = erasure.topics[0]!.endOffsets.length > 0
     const isKnown = knownOrigins.has(originOf(erasure))
     // Even a known request can add keys, because a restore merges requests.
     if (hasOffsets && (isOwnBackup || isKnown)) erasures.push(erasure)
-    // The offsets of another cluster, or of another topic with the name, say nothing about the records in the backups.
-    else if (!isKnown)
-      erasures.push({ ...erasure, topics: [{ id: topicId, name, endOffsets: [], coversAll: true }] })
+    else if (!isKnown) foreign.push(...coverOlderRecords(erasure, backups))
   }
   for (const backup of backups) erasures = coverEarlierBackup(erasures, backup)
-  return new ErasureFilter([...erasures, ...kept].filter(({ kind }) => kind === 'keys'))
+  return new ErasureFilter([...erasures, ...kept, ...foreign].filter(({ kind }) => kind === 'keys'))
+}
+
+/**
+ * The offsets of another cluster, or of another topic with the name, do not refer to the backups. Such a request covers
+ * the records with an earlier timestamp. Producers can set any timestamp, so it also covers all records of an earlier backup.
+ */
+function coverOlderRecords(erasure: Erasure, backups: readonly BackupManifest[]): Erasure[] {
+  const { createdMs } = erasure
+  const { id, name } = erasure.topics[0]!
+  const earlier = backups.findLast(({ takenAtMs }) => takenAtMs <= createdMs)
+  const endOffsets: number[] = []
+  for (const entry of earlier?.partitions ?? [])
+    if (entry.topicId === id) endOffsets[entry.partition] = entry.endOffset
+  return [
+    { ...erasure, topics: [{ id, name, endOffsets }] },
+    { ...erasure, topics: [{ id, name, endOffsets: [], coversAll: true, timestampMsMax: createdMs }] },
+  ]
 }
 
 /** A restored cluster cannot name a topic that was created after its backup, so each of its requests counts for that topic. */

@@ -62,7 +62,7 @@ export async function readTargetErasure(
   const erasure = response && {
     kind: 'keys',
     id,
-    createdMs: 0,
+    createdMs: response.createdMs,
     salt: response.salt.toString('base64'),
     hashes: response.hashes.toString('base64'),
     topics: response.topics.map(({ endOffsets, partitions }) => ({

@@ -130,6 +130,7 @@ export class LinkQueries {
     const byId = new Map(found.erasure.topics.map((topic) => [topic.id, topic]))
     return {
       ...SUCCESS,
+      createdMs: found.erasure.createdMs,
       salt: Buffer.from(found.erasure.salt, 'base64'),
       hashes: Buffer.from(found.erasure.hashes, 'base64'),
       topics: topics.map(({ name, topicId }) => {

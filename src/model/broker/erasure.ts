@@ -32,7 +32,7 @@ export interface ErasureTopic {
   readonly endOffsets: readonly number[]
   /** In a link's copy whose `endOffsets` were changed to those of a mirror, the source's. A repair can still fetch up to them. */
   readonly sourceEndOffsets?: readonly number[] | undefined
-  /** Keeps the records with a later timestamp. Only `MirrorErasures` sets it, and it is never stored. */
+  /** Keeps the records with a later timestamp. It is never stored. */
   readonly timestampMsMax?: number | undefined
   /** If set, the request covers all partitions and offsets, because the topic was deleted or lost before it. */
   readonly coversAll?: boolean | undefined

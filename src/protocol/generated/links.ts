@@ -64,6 +64,7 @@ export function defaultDescribeLinkErasureResponse(): DescribeLinkErasureRespons
   return {
     errorCode: 0,
     errorMessage: '',
+    createdMs: 0,
     salt: EMPTY_BYTES,
     hashes: EMPTY_BYTES,
     topics: [],
@@ -73,18 +74,20 @@ export function defaultDescribeLinkErasureResponse(): DescribeLinkErasureRespons
 export function readDescribeLinkErasureResponse(reader: Reader, version: number): DescribeLinkErasureResponse {
   const errorCode = reader.int16()
   const errorMessage = reader.nullableString(true)
+  const createdMs = reader.int64()
   const salt = reader.bytes(true)
   const hashes = reader.bytes(true)
   const topicsCount = reader.arrayCount(true, 3)
   const topics: DescribeLinkErasureResponseTopic[] = []
   for (let index = 0; index < topicsCount; index++) topics.push(readDescribeLinkErasureResponseTopic(reader, version))
   reader.skipTags()
-  return { errorCode, errorMessage, salt, hashes, topics }
+  return { errorCode, errorMessage, createdMs, salt, hashes, topics }
 }
 
 export function writeDescribeLinkErasureResponse(writer: Writer, version: number, value: DescribeLinkErasureResponse): void {
   writer.errorCode(value.errorCode)
   writer.string(value.errorMessage, true)
+  writer.int64(value.createdMs)
   writer.bytes(value.salt, true)
   writer.bytes(value.hashes, true)
   writer.arrayCount(value.topics.length, true)

@@ -52,6 +52,7 @@ export const DescribeLinkErasureRequest = message({
 
 export const DescribeLinkErasureResponse = responseTo(DescribeLinkErasureRequest, {
   ...outcome,
+  createdMs: int64(),
   salt: bytes(),
   hashes: bytes(),
   // In the order of the request. `endOffsets` is empty if the topic with that ID did not exist at the time.

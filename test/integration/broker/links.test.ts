@@ -187,6 +187,17 @@ describe('the sync', () => {
     expect([await b.offsets('g'), await b.offsets('ignored')]).toEqual([{ orders: 4 }, {}])
   })
 
+  it('warns in a promotion about an offset beyond the end of the source', async () => {
+    const [a, b] = await startPair()
+    await a.commit('g', 'orders', 99)
+    await b.mirror(a)
+    expect(await b.link(PROMOTE)).toMatchObject({
+      exitCode: 0,
+      text: expect.stringMatching(/beyond the end of the log \(orders \[0\] at 99\)/),
+    })
+    expect(await b.offsets('g')).toEqual({ orders: 5 })
+  })
+
   it('copies nothing while the link is paused or the cluster is fenced', async () => {
     const [a, b] = await startPair()
     await b.mirror(a)

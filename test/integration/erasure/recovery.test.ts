@@ -2,6 +2,7 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { LinkQueries } from '../../../src/broker/erasure/link-queries.ts'
 import { erasuresOf } from '../../../src/broker/erasure/stored-erasure.ts'
 import { deleteTopic } from '../../../src/kafka-client/admin/topic-admin.ts'
+import { Producer } from '../../../src/kafka-client/produce/producer.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { batchIsControl } from '../../../src/protocol/record-batch.ts'
 import { decodeRecords } from '../../../src/protocol/records.ts'
@@ -74,6 +75,26 @@ it.each(['the same cluster', 'its mirror'])(
     expect((await recover(target, repository)).count).toBe(1)
   },
 )
+
+it("keeps the records that came after another cluster's request", async () => {
+  const [{ cluster, repository }, target] = [await startWithBackup(), await start()]
+  await target.create('orders', 1)
+  await erase(target)
+  await cluster.produce('orders')
+  await cli(cluster, `backup create ${repository} --http ${cluster.api.httpUrl}`)
+  expect((await recover(target, repository)).count).toBe(1)
+})
+
+it("applies another cluster's request to all records of an earlier backup, whatever their timestamps", async () => {
+  const [{ cluster, repository }, target] = [await startWithBackup(), await start()]
+  const producer = new Producer(cluster.kafka, { idempotent: true })
+  const record = { key: Buffer.from('k'), value: Buffer.from('v'), timestamp: Date.now() + 600_000 }
+  await producer.send('orders', record).finally(() => producer.close())
+  await cli(cluster, `backup create ${repository} --http ${cluster.api.httpUrl}`)
+  await target.create('orders', 1)
+  await erase(target)
+  expect((await recover(target, repository)).count).toBe(0)
+})
 
 it('warns about a request that came after the first run', async () => {
   const { cluster, repository } = await startWithBackup()

@@ -190,6 +190,13 @@ function formatOffsets(offsets: readonly CommittedOffset[]): string {
   )
 }
 
+/** Returns a warning if offsets are beyond the final ends, as after a truncation of the source. */
+function limitedOffsetsWarning({ groupId, offsets }: GroupOffsets, endOffsets: ReadonlyMap<string, number>) {
+  const beyond = offsets.filter((entry) => entry.offset > endOffsets.get(keyOf(entry))!)
+  const message = `its offsets at the source are beyond the end of the log (${formatOffsets(beyond)}), so it continues at the end`
+  return beyond.length === 0 ? null : warningProblem('group', groupId, message)
+}
+
 /** How strictly a round works. `check` and `final` report what would differ after a promotion as errors. */
 export type RoundKind = 'periodic' | 'check' | 'final'
 
@@ -228,7 +235,7 @@ export class OffsetCopier {
       await commitOffsets(local, groupId, equal).catch(ignoreClientError)
       if (moved.length > 0) this.#reportMove(context, link, groupId, formatOffsets(moved))
       if (kind === 'final' && stale.length > 0) await deleteOffsets(local, groupId, stale)
-      if (ahead.length === 0) return null
+      if (ahead.length === 0) return kind === 'final' ? limitedOffsetsWarning(group, endOffsets) : null
       return conflict(
         'group',
         groupId,

@@ -44,10 +44,15 @@ export function checkNames(pair: Pair): void {
       throw new Violation(`a client has created ${name} as an ordinary topic, although the link selects it`)
 }
 
-/** Returns a group's offsets as text. */
-export async function offsetsOf(pair: Pair, region: Region, group: string): Promise<string[]> {
+/** Returns a group's offsets as text. `endOf` can limit them. */
+export async function offsetsOf(
+  pair: Pair,
+  region: Region,
+  group: string,
+  endOf: (address: PartitionAddress) => number | undefined = () => undefined,
+): Promise<string[]> {
   const offsets = await pair.kafka(region, 'read offsets', (cluster) => fetchCommittedOffsets(cluster, group))
-  return offsets.map(({ topic, partition, offset }) => `${topic}-${partition}@${offset}`).sort()
+  return offsets.map((one) => `${nameOf(one)}@${Math.min(one.offset, endOf(one) ?? one.offset)}`).sort()
 }
 
 /** Waits until a partition has a leader, and can be read. */
@@ -94,8 +99,10 @@ export async function findDifference(pair: Pair, address: PartitionAddress): Pro
 
 /** Checks the promise of a planned promotion. Call it at once, because retention and compaction continue on both sides. */
 export async function checkEqual(pair: Pair): Promise<void> {
+  const ends = new Map<string, number>()
   for (const address of pair.addresses) {
     const difference = await findDifference(pair, address)
+    ends.set(nameOf(address), (await readLeader(pair, pair.source, address)).leader.log.endOffset)
     if (difference !== null)
       throw new Violation(`the promoted ${nameOf(address)} ${difference}, unlike its source`)
     for (const region of [pair.source, pair.mirror]) {
@@ -106,7 +113,8 @@ export async function checkEqual(pair: Pair): Promise<void> {
   }
   for (const group of GROUPS) {
     const [theirs, ours] = [
-      await offsetsOf(pair, pair.source, group),
+      // concepts/links.md, "Group offsets": a copy never exceeds the end of the log.
+      await offsetsOf(pair, pair.source, group, (address) => ends.get(nameOf(address))),
       await offsetsOf(pair, pair.mirror, group),
     ]
     const isLocal = (text: string) =>

@@ -28,7 +28,12 @@ async function verify(pair: Pair, region: Region): Promise<LinkProblem[]> {
 /** Checks that `link verify` reports exactly the topics that differ. The source must be fenced, and all brokers running. */
 export async function verifyMirror(pair: Pair, stops: Stops): Promise<void> {
   await pair.eventually(async () => {
-    const missing = pair.addresses.find(({ topic, partition }) => !pair.mirror.leader(topic, partition))
+    // operations/links.md: a topic with a diverged partition gets no new partitions. The command must then report it.
+    const stopped = new Set<string>()
+    for (const address of pair.addresses) if (await stops.isStopped(address)) stopped.add(address.topic)
+    const missing = pair.addresses.find(
+      ({ topic, partition }) => !pair.mirror.leader(topic, partition) && !stopped.has(topic),
+    )
     return missing ? `${nameOf(missing)} gets no mirror` : null
   })
   // Retention and compaction continue, so a difference can appear or vanish while the command runs.
