@@ -102,6 +102,22 @@ export async function* findDamage(
   }
 }
 
+/** Like `findDamage`, but it checks only the objects of an earlier index that a new listing lacks. */
+export async function* findVanished(
+  known: PartitionIndex,
+  listed: PartitionIndex,
+  from: number,
+  end: number,
+) {
+  const ranges: [from: number, end: number][] = []
+  known.every(from, ({ endOffset }, firstOffset) => {
+    if (listed.findObject(firstOffset)?.firstOffset !== firstOffset)
+      ranges.push([Math.max(from, firstOffset), Math.min(end, endOffset)])
+    return endOffset < end
+  })
+  for (const range of ranges) yield* findDamage(listed, ...range)
+}
+
 /** Checks the offsets of one listed object, or those between two objects. */
 async function checkRange(
   index: PartitionIndex,

@@ -18,7 +18,9 @@ import { ArchiveLeader } from './archive-leader.ts'
 import { ArchiveReader } from './archive-reader.ts'
 import { archiveStateName, archiveStateOf, updateArchiveState, validStateOf } from './archive-state.ts'
 import { untilLoaded } from './block-cache.ts'
+import { findVanished } from './check-archive.ts'
 import { LocalStartGuard } from './local-start-guard.ts'
+import { PartitionIndex } from './partition-index.ts'
 import { pooledRegion } from './pooled-region.ts'
 
 /** The minimum time between listings of a partition whose readers find an object missing. */
@@ -269,6 +271,17 @@ export class TieredLog implements ArchiveTier {
     const leader = this.#currentLeader
     if (leader === null) throw new Error('the leader is not established')
     return leader.confirmEndOffset()
+  }
+
+  async confirmObjects(): Promise<void> {
+    const { log, index: partition } = this.#partition
+    const leader = this.#currentLeader
+    if (leader === null) throw new Error('the leader is not established')
+    const known = await untilLoaded(() => leader.index())
+    const state = archiveStateOf(this.#context.metadata.image, leader.name)
+    const listed = await PartitionIndex.load(this.#context.store, state, partition)
+    for await (const { message } of findVanished(known, listed, this.startOffset ?? 0, log.startOffset))
+      throw new Error(message)
   }
 
   async confirmFolders(): Promise<boolean> {

@@ -64,6 +64,11 @@ export interface ArchiveTier {
    * @throws StorageError also if a missing or corrupt object could have that batch, whose records may be erased
    */
   lastSequenceOfDuplicate(batch: Buffer): Promise<number | null>
+  /**
+   * Checks with one listing that the archive still has the objects that this leader knows. A read does not prove that, because
+   * blocks are cached. @throws Error
+   */
+  confirmObjects(): Promise<void>
   /** Starts the background work that is due. */
   poll(): void
   /** Reads from an offset below the local log. */

@@ -245,7 +245,7 @@ async function linkSwitch(
       return output.status(
         { ...data, topics: lastKnown, lag_seconds, problems: warnings },
         dryRun
-          ? `link ${name} can be promoted when the clients of its source have stopped; if the source is Millrace, also fence it, because its schedules also write`
+          ? `compared link ${name} with its source: it can be promoted when the source's clients have stopped; fence a Millrace source first`
           : `${action === 'promote' ? 'promoted' : 'failed over'} link ${name}: ${topics?.join(', ') ?? 'all its topics'} can be written`,
       )
     }

@@ -122,6 +122,32 @@ describe('link repair', () => {
     expect(await b.link(PROMOTE)).toMatchObject({ exitCode: 0 })
   })
 
+  it('promotes no mirror whose archive has lost an object since the comparison', async () => {
+    const settings = { 'remote.storage.url': '/archive', 'log.retention.check.interval.ms': '50' }
+    const archiveStore = new FaultyStore()
+    const [a, b] = await Promise.all([
+      LinkedCluster.start(),
+      LinkedCluster.start({ settings, dependencies: { archiveStore } }),
+    ])
+    await a.create('orders', 1, { 'segment.ms': '1' })
+    await b.mirror(a)
+    await alterConfigs(b.kafka, { kind: 'topic', name: 'orders' }, new Map(Object.entries(TIERED)))
+    const { registry } = brokerOf(b).mirrors.dependencies
+    for (const count of [1, 2, 3]) {
+      await eventually(async () => expect(registry.get('orders', 0)!.log.startOffset).toBe(count))
+      if (count < 3) await a.produce('orders')
+    }
+    expect(await b.link('verify l')).toMatchObject({ exitCode: 0 })
+    const key = (await archiveStore.recordKeys())[1]!
+    const content = await archiveStore.take(key)
+    const missing = failure(/could not be compared with the source: .* has no object with these offsets/)
+    expect(await b.link(`${PROMOTE} --timeout 1s`)).toMatchObject(missing)
+    expect(await b.link('verify l')).toMatchObject(missing)
+    await archiveStore.direct.put(key, [content])
+    expect(await b.link('verify l')).toMatchObject({ exitCode: 0 })
+    expect(await b.link(PROMOTE)).toMatchObject({ exitCode: 0 })
+  })
+
   it('erases the records that it copies while the source is still erasing them', async () => {
     const [a, b] = await startPair()
     await b.link('pause l')

@@ -83,13 +83,14 @@ interface Run {
 function planRun(
   last: Run | null,
   { ageMsMax, isToEnd }: WantedComparison,
-  endOffset: number,
+  { endOffset, isArchived }: { readonly endOffset: number; readonly isArchived: boolean },
   nowMs: number,
 ): Pick<Run, 'startOffset' | 'beganMs'> | null {
   if (last === null || nowMs - (last.beganMs ?? nowMs) > ageMsMax) return { startOffset: 0, beganMs: null }
   if (last.state === 'failed' && nowMs - last.endedMs! > FAILURE_MS)
     return { startOffset: last.startOffset, beganMs: last.beganMs }
-  if (last.state === 'equal' && isToEnd && last.endOffset < endOffset)
+  // A promotion lists the archive once more, even if there are no new records.
+  if (last.state === 'equal' && isToEnd && (last.endOffset < endOffset || (isArchived && !last.isUrgent)))
     return { startOffset: last.endOffset, beganMs: last.beganMs }
   return null
 }
@@ -138,7 +139,8 @@ export class PartitionVerifier {
   async compare(source: ComparedSource, wanted: WantedComparison): Promise<void> {
     const { partition } = this
     const endOffset = partition.config.mirror ? partition.log.endOffset : partition.log.marks.mirroredEnd
-    const plan = planRun(this.#run, wanted, endOffset, this.#environment.monotonicMs())
+    const isArchived = partition.startOffset < partition.log.startOffset
+    const plan = planRun(this.#run, wanted, { endOffset, isArchived }, this.#environment.monotonicMs())
     // A promotion must not wait for the throttle of an abandoned `link verify`.
     if (plan !== null || wanted.throttle === null) this.#run?.unthrottled.abort()
     if (this.#run !== null) this.#run.isUrgent ||= wanted.isToEnd
@@ -161,6 +163,7 @@ export class PartitionVerifier {
       let difference = await read()
       // A request that the link has copied meanwhile can explain a record that was already compared.
       if (difference !== null && erased !== this.#erasures.recordsOf(partition)) difference = await read()
+      if (isArchived) await partition.archive!.confirmObjects()
       this.#requireCurrent(run)
       run.state = difference === null || difference.isExcused ? 'equal' : 'different'
       if (run.state === 'different') this.#onDifference(difference!)
