@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { uuidToString } from '../../../src/base/uuid.ts'
 import { MetadataLoader } from '../../../src/broker/cluster/metadata-quorum/metadata-loader.ts'
+import { MirrorPartition } from '../../../src/broker/mirror/fetch/mirror-partition.ts'
 import { Connection } from '../../../src/kafka-client/connection/connection.ts'
 import type { MirrorPartitionStatus } from '../../../src/model/broker/link.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
@@ -539,6 +540,21 @@ describe('a link', () => {
     const [status] = await scene.west.control.until('t', () => true)
     expect(status).toMatchObject({ sourceEndOffset: null })
     expect(status!.lagMs).toBeGreaterThanOrEqual(6_000)
+  })
+
+  scenario('does not report the end of the source from a delayed response', async (scene) => {
+    await scene.until('mirroring', 0)
+    const { receive } = MirrorPartition.prototype
+    const spy = vi.spyOn(MirrorPartition.prototype, 'receive')
+    onTestFinished(() => spy.mockRestore())
+    spy.mockImplementation(async function (this: MirrorPartition, ...args) {
+      await scene.sleep(8_000)
+      return receive.apply(this, args)
+    })
+    await scene.sleep(1_000)
+    await scene.write(scene.east, ['missed'])
+    await scene.sleep(9_000)
+    expect(await scene.until('mirroring', 0)).toMatchObject({ sourceEndOffset: null })
   })
 
   scenario('copies a record within two round trips', async (scene) => {

@@ -71,7 +71,7 @@ const START_STEP = 2 ** 37
 class SourceProgress {
   startOffset: number | null = null
   endOffset: number | null = null
-  /** The monotonic time of the latest response. */
+  /** The monotonic time of the latest response, or of its request if the mirror has reached `endOffset`. */
   contactMs = Number.NEGATIVE_INFINITY
   /** The source's leader epoch in the latest route. */
   leaderEpoch: number | null = null
@@ -400,6 +400,8 @@ export class MirrorPartition {
       position += batch.length
       if (timeSlice.isExpired) await turns.run(() => timeSlice.next())
     }
+    // A delayed response still proves a lag, but not the absence of one.
+    if (cursor.offset >= highWatermark) progress.contactMs = sentAtMs
     if (this.#phase.name !== 'copying') return
     await this.#attach({})
     this.#advanceLag()

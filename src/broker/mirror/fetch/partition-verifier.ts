@@ -139,7 +139,7 @@ export class PartitionVerifier {
   async compare(source: ComparedSource, wanted: WantedComparison): Promise<void> {
     const { partition } = this
     const endOffset = partition.config.mirror ? partition.log.endOffset : partition.log.marks.mirroredEnd
-    const isArchived = partition.startOffset < partition.log.startOffset
+    const isArchived = !partition.isLocal(partition.startOffset)
     const plan = planRun(this.#run, wanted, { endOffset, isArchived }, this.#environment.monotonicMs())
     // A promotion must not wait for the throttle of an abandoned `link verify`.
     if (plan !== null || wanted.throttle === null) this.#run?.unthrottled.abort()
