@@ -7,7 +7,10 @@ import { LISTED_TOPICS_MAX, REPORT_STATES, type ReportState } from '../../model/
 import type { Authorizer, Caller } from '../../model/security/access-control.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { apiError, ERROR_CODES, invalidRequest } from '../../protocol/error-codes.ts'
-import { defaultDescribeLinkErasureResponse } from '../../protocol/generated/links.ts'
+import {
+  defaultDescribeLinkErasureResponse,
+  defaultListLinkErasuresResponse,
+} from '../../protocol/generated/links.ts'
 import type { ClusterState } from '../metadata/cluster-entry.ts'
 import { alterEntry, EntryWriteError } from '../metadata/cluster-entry-writes.ts'
 import {
@@ -19,6 +22,7 @@ import {
 } from '../metadata/erasure-entry.ts'
 import { ERASURE_ENTRY_PREFIX, ERASURE_OWNER, ERASURE_REPORTS, erasureEntries } from '../metadata/erasures.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
+import { writeFenceOf } from '../metadata/write-fence.ts'
 import type { HandlersFor } from '../net/handler.ts'
 import { erasureOf, isInvalidErasure, type StoredErasure, validErasuresOf } from './stored-erasure.ts'
 
@@ -83,7 +87,7 @@ export class LinkQueries {
     request: RequestOf<'ListLinkErasures'>,
     caller: Caller,
   ): Promise<ResponseOf<'ListLinkErasures'>> {
-    const response: ResponseOf<'ListLinkErasures'> = { ...SUCCESS, hasInvalidRequests: false, topics: [] }
+    const response: ResponseOf<'ListLinkErasures'> = { ...defaultListLinkErasuresResponse(), ...SUCCESS }
     if (request.topics.length > LISTED_TOPICS_MAX)
       return { ...response, ...invalidRequest(`A request can have at most ${LISTED_TOPICS_MAX} topics`) }
     // A link concludes from an empty list that nothing must be erased, so a stale broker must not respond.
@@ -114,7 +118,7 @@ export class LinkQueries {
       listedCount += requests.length
       if (slice.isExpired) await slice.next()
     }
-    return { ...response, hasInvalidRequests }
+    return { ...response, hasInvalidRequests, isReplaced: writeFenceOf(image)?.isReplaced === true }
   }
 
   describe(

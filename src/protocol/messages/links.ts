@@ -27,6 +27,8 @@ export const ListLinkErasuresResponse = responseTo(ListLinkErasuresRequest, {
   ...outcome,
   // An invalid request can cover any topic, so the lists are then incomplete.
   hasInvalidRequests: bool(),
+  // A standby has replaced this cluster, and gets all new records and requests.
+  isReplaced: bool(),
   // In the order of the request. A full response omits the last topics, but never the first.
   topics: array().of({
     errorCode: int16(),

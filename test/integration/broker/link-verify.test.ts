@@ -155,6 +155,14 @@ describe('a source that is not quiet', () => {
     expect(await b.link(`${PROMOTE} --timeout 0s`)).toMatchObject(failure(/still writing to partition 0/))
   })
 
+  it('was replaced by its standby', async () => {
+    const [a, b] = await startPair()
+    const { clusterId } = a.api.brokers[0]!.broker.mirrors.dependencies.metadata.image
+    await a.api.call('PUT', '/v1/backups/fence', { cluster_id: clusterId, reason: 'failover' })
+    expect(await b.link(`${PROMOTE} --timeout 0s`)).toMatchObject(failure(/a standby has replaced/))
+    expect(await b.link('failover l')).toMatchObject(success(/lost an unknown amount of records/))
+  })
+
   it('has become a mirror itself', async () => {
     const [[a, b], c] = await Promise.all([startPair(), LinkedCluster.start()])
     await c.mirror(a)

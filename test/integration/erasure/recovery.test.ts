@@ -114,7 +114,7 @@ it.each([
   const { cluster, repository } = await startWithBackup()
   await erase(cluster)
   const errorCode = problem.startsWith('may not') ? ERROR_CODES.TOPIC_AUTHORIZATION_FAILED : ERROR_CODES.NONE
-  const empty = { errorCode, errorMessage: null, hasInvalidRequests: false, topics: [] }
+  const empty = { errorCode, errorMessage: null, hasInvalidRequests: false, isReplaced: false, topics: [] }
   const spy = vi.spyOn(LinkQueries.prototype, 'list').mockResolvedValueOnce(empty)
   onTestFinished(() => spy.mockRestore())
   expect(await recover(cluster, repository)).toEqual({ count: 2, notes: expect.stringMatching(warning) })

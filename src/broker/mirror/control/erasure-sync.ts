@@ -55,6 +55,8 @@ const STEPS_PER_ROUND_MAX = 50
 
 const INVALID_AT_SOURCE =
   "the source has an invalid erasure request, which can cover any topic: see 'millrace cluster health' there"
+const REPLACED =
+  "a standby has replaced the source, and gets its new records and erasure requests: run 'millrace link failover', delete the link, and add one to the new cluster with --attach"
 const UNLISTED =
   "the source's erasure requests do not reach this topic, or the archive of a deleted one with its name, so the link reports none as done: run 'millrace erase' in this cluster too"
 
@@ -72,6 +74,8 @@ interface Target {
  * for the same names would, the copies cover the link's mirrors and the deleted topics with their names.
  */
 export class ErasureCopier {
+  /** Whether the latest listing has shown that a standby has replaced the source. */
+  isSourceReplaced = false
   readonly #context: LinkContext
   readonly #sync: LinkAccess
   /** `ErasurePlan.settled` of the previous round. */
@@ -144,6 +148,8 @@ export class ErasureCopier {
       if (response.topics.length === 0 || response.topics.length > chunk.length) throw invalidResponse()
       if (response.hasInvalidRequests && start === 0)
         problems.push(errorProblem('link', link.name, INVALID_AT_SOURCE))
+      this.isSourceReplaced = response.isReplaced
+      if (response.isReplaced && start === 0) problems.push(errorProblem('link', link.name, REPLACED))
       plan ??= new ErasurePlan([...validErasuresOf(image), ...deferredErasuresOf(image, link.name)])
       for (const [index, result] of response.topics.entries()) {
         const topic = chunk[index]!

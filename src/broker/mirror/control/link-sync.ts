@@ -92,8 +92,9 @@ export class LinkSync {
     this.acls = new AclCopier(context, this)
   }
 
-  /** The time of `covered`, or null if there is none or a mirror has been deleted since. */
+  /** The time of `covered`, or null if there is none, a mirror has been deleted since, or the source is not the writer. */
   get coveredMs(): number | null {
+    if (this.#erasures.isSourceReplaced) return null
     const { topics } = this.#context.metadata.image
     return this.covered?.names.every((name) => topics.has(name)) ? this.covered.atMs : null
   }
