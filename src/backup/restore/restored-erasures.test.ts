@@ -41,11 +41,18 @@ it('merges later requests, up to the number of keys of one request', () => {
   expect(
     added
       .filter((each) => each.kind === 'keys')
-      .map(({ id, hashes, topics }) => [id, hashes.length / 16, topics[0]!.endOffsets]),
+      .map(({ hashes, topics }) => [hashes.length / 16, topics[0]!.endOffsets]),
   ).toEqual([
-    [idOf(0), 10_000, [1000]],
-    [idOf(1000), 5000, [1000]],
+    [10_000, [1000]],
+    [5000, [1000]],
   ])
+})
+
+it('gives each set of merged requests its own ID, because a link recognizes its copies by that', () => {
+  const sets = [[1], [2], [1, 2], [1, 3], [1, 2, 3]]
+  const ids = sets.map((set) => restore(set.map((index) => requestOf(index, 1))).added[0]!.id)
+  expect(ids.slice(0, 2)).toEqual([idOf(1), idOf(2)])
+  expect(new Set(ids).size).toBe(sets.length)
 })
 
 it('merges no requests with different ranges, and adds only as many as fit', () => {

@@ -89,10 +89,14 @@ export function restoreErasures(
     length = newLength
     // Under its own ID, it would pass for the last follow-up of a request, or for a link's copy with all offsets.
     const isRenamed = erasure.kind === 'services' || configs.some((each) => mirrorOf(each) !== null)
-    const id = isRenamed ? sha256Hex(Buffer.from(erasure.id)).slice(0, erasure.id.length) : erasure.id
+    const id = isRenamed ? derivedId(erasure.id) : erasure.id
     put({ ...withoutStartTime(erasure), id, createdMs: Math.floor(nowMs), disks: [] }, RESTORE_OWNER)
   }
   return skipped
+}
+
+function derivedId(id: string, mergedId = ''): string {
+  return sha256Hex(Buffer.from(id + mergedId)).slice(0, id.length)
 }
 
 /** The restored cluster creates its own follow-ups. It needs those of the original only for offsets in the backup. */
@@ -101,7 +105,7 @@ function isRepeated({ kind }: Erasure, { name, endOffsets, offsets, origins }: E
   return !origins && (offsets?.some((list, at) => list.some((offset) => offset < endOffsets[at]!)) ?? true)
 }
 
-/** Merges requests with the same ranges into the oldest. Most later requests have the ranges of the whole backup. */
+/** Merges requests with the same ranges. Most later requests have the ranges of the whole backup. */
 function merge(erasures: readonly Erasure[]): Erasure[] {
   const merged: Erasure[] = []
   const lastIndexes = new Map<string, number>()
@@ -112,7 +116,8 @@ function merge(erasures: readonly Erasure[]): Erasure[] {
     const hashes = into?.kind === 'keys' && erasure.kind === 'keys' ? into.hashes + erasure.hashes : ''
     if (into === undefined || hashes.length > HASHES_LENGTH_MAX || ranges.length > MERGED_TOPICS_LENGTH_MAX)
       lastIndexes.set(ranges, merged.push(erasure) - 1)
-    else if (into.kind === 'keys') merged[index] = { ...into, hashes }
+    // Under the oldest's ID, a link would take its copy of that request for a copy of all, and report them as done.
+    else if (into.kind === 'keys') merged[index] = { ...into, hashes, id: derivedId(into.id, erasure.id) }
   }
   return merged
 }
