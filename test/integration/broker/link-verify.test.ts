@@ -2,6 +2,7 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { alterConfigs } from '../../../src/kafka-client/admin/config-admin.ts'
 import { openNegotiated } from '../../../src/kafka-client/connection/version-negotiation.ts'
 import { Producer } from '../../../src/kafka-client/produce/producer.ts'
+import { TransactionalProducer } from '../../../src/kafka-client/produce/transactional-producer.ts'
 import { batchBytes, batchNextOffset, batchRecordCount } from '../../../src/protocol/record-batch.ts'
 import { eventually, LinkedCluster } from '../../support/fixtures/linked-cluster.ts'
 import { batchesOf } from '../../support/fixtures/mirror-control.ts'
@@ -195,6 +196,15 @@ describe('link verify', () => {
       failure(/topic late: this cluster has only 0 of its 1 partitions/),
     )
     expect(await b.link('verify l --topics orders')).toMatchObject({ exitCode: 0 })
+  })
+
+  it('warns of lost records that follow an open transaction', async () => {
+    const [a, b] = await startPair()
+    const transaction = await TransactionalProducer.open(a.kafka, 't', 60_000)
+    await transaction.send('orders', { value: Buffer.from('x') })
+    await a.produce('orders')
+    await b.link('failover l')
+    expect(await b.link('verify l')).toMatchObject(success(/offset 5, but the source ends at 7/))
   })
 
   it('keeps to its throttle, and reports its progress', async () => {

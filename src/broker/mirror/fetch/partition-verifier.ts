@@ -38,8 +38,8 @@ export interface ComparedSource {
   readonly comparisons: ByteBudget
   readonly largeComparisons: ByteBudget
   readonly comparisonTurns: SerialQueue
-  /** Resolves to the log start offset and the last stable offset. */
-  rangeOf(address: TopicPartition): Promise<OffsetRange>
+  /** Resolves to the log start offset and the last stable offset, or with `isolation` 0 the high watermark. */
+  rangeOf(address: TopicPartition, isolation?: 0): Promise<OffsetRange>
   /** Fetches committed records, within the link's throttle unless `isUrgent`. */
   read(address: TopicPartition, offset: number, bytesMax: number, isUrgent: boolean): Promise<FetchOutcome>
 }
@@ -187,12 +187,14 @@ export class PartitionVerifier {
     // The source may have compacted a record because of any other that it had at that time, so its end is kept current.
     let [sourceStart, sourceEnd] = await source.rangeOf(address)
     const { mirroredEnd } = partition.log.marks.last()
-    if (isPromoted && mirroredEnd === undefined && sourceStart < sourceEnd)
+    // An open transaction must not hide the records that follow it.
+    const writtenEnd = isPromoted ? (await source.rangeOf(address, 0))[1] : sourceEnd
+    if (isPromoted && mirroredEnd === undefined && sourceStart < writtenEnd)
       throw new Error('the link has never copied it')
-    const switchOffset = mirroredEnd ?? sourceEnd
+    const switchOffset = mirroredEnd ?? writtenEnd
     const warning =
-      isPromoted && sourceEnd !== switchOffset
-        ? `the switch was at offset ${switchOffset}, but the source ends at ${sourceEnd}${sourceEnd > switchOffset ? ': its later records are not in this cluster, so check for a producer that still writes there' : ''}`
+      isPromoted && writtenEnd !== switchOffset
+        ? `the switch was at offset ${switchOffset}, but the source ends at ${writtenEnd}${writtenEnd > switchOffset ? ': its later records are not in this cluster, so check for a producer that still writes there' : ''}`
         : null
     run.endOffset = isPromoted ? Math.min(run.endOffset, sourceEnd) : sourceEnd
     if (!isPromoted) run.endOffset = await this.#catchUp(run, sourceEnd)

@@ -89,8 +89,8 @@ export class SourceLink implements MirrorLink {
     this.#wakeup.wake()
   }
 
-  async rangeOf(address: TopicPartition): Promise<OffsetRange> {
-    const [starts, ends] = await resolveOffsetRanges(await this.#open(), [address], READ_COMMITTED)
+  async rangeOf(address: TopicPartition, isolation: 0 | 1 = READ_COMMITTED): Promise<OffsetRange> {
+    const [starts, ends] = await resolveOffsetRanges(await this.#open(), [address], isolation)
     const key = partitionKey(address.topic, address.partition)
     return [starts.get(key)!, ends.get(key)!]
   }
