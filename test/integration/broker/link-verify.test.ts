@@ -164,6 +164,13 @@ describe('a source that is not quiet', () => {
     expect(await b.link('failover l')).toMatchObject(success(/lost an unknown amount of records/))
   })
 
+  it('has continued after an earlier promotion of the link', async () => {
+    const [a, b] = await startPair()
+    await b.link(PROMOTE)
+    await a.produce('orders')
+    expect(await b.link('alter l --attach')).toMatchObject(failure(/was promoted/))
+  })
+
   it('has become a mirror itself', async () => {
     const [[a, b], c] = await Promise.all([startPair(), LinkedCluster.start()])
     await c.mirror(a)

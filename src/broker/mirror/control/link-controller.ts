@@ -250,6 +250,8 @@ export class LinkController {
   async #save({ link, previous, attaches, hasSecret }: SaveRequest): Promise<readonly LinkProblem[]> {
     const context = this.#context
     const { name } = link
+    if (attaches && link.isPromoted)
+      throw new LinkError('conflict', `link ${name} was promoted: delete it, and add it again with --attach`)
     const keeps = (...fields: readonly (keyof Link)[]) =>
       previous !== null && !attaches && fields.every((field) => isSameJson(link[field], previous[field]))
     const keepsSelection = keeps(
