@@ -281,6 +281,7 @@ export function defaultListLinkErasuresResponse(): ListLinkErasuresResponse {
     errorCode: 0,
     errorMessage: '',
     hasInvalidRequests: false,
+    isReplaced: false,
     topics: [],
   }
 }
@@ -289,17 +290,19 @@ export function readListLinkErasuresResponse(reader: Reader, version: number): L
   const errorCode = reader.int16()
   const errorMessage = reader.nullableString(true)
   const hasInvalidRequests = reader.bool()
+  const isReplaced = reader.bool()
   const topicsCount = reader.arrayCount(true, 5)
   const topics: ListLinkErasuresResponseTopic[] = []
   for (let index = 0; index < topicsCount; index++) topics.push(readListLinkErasuresResponseTopic(reader, version))
   reader.skipTags()
-  return { errorCode, errorMessage, hasInvalidRequests, topics }
+  return { errorCode, errorMessage, hasInvalidRequests, isReplaced, topics }
 }
 
 export function writeListLinkErasuresResponse(writer: Writer, version: number, value: ListLinkErasuresResponse): void {
   writer.errorCode(value.errorCode)
   writer.string(value.errorMessage, true)
   writer.bool(value.hasInvalidRequests)
+  writer.bool(value.isReplaced)
   writer.arrayCount(value.topics.length, true)
   for (const element of value.topics) writeListLinkErasuresResponseTopic(writer, version, element)
   writer.unsignedVarint(0)
