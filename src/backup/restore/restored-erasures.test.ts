@@ -1,6 +1,7 @@
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { uuidFromString } from '../../base/uuid.ts'
 import { erasuresOf } from '../../broker/erasure/stored-erasure.ts'
+import * as linkSelection from '../../broker/metadata/link-selection.ts'
 import type { MetadataState } from '../../broker/metadata/metadata-image.ts'
 import type { Erasure, ErasureTopic } from '../../model/broker/erasure.ts'
 import type { BackupManifest } from '../repository/manifest.ts'
@@ -26,6 +27,7 @@ function restore(stored: readonly Erasure[]) {
   const clusterState = new Map<string, Map<string, string>>()
   const state = {
     clusterState,
+    links: new Map(),
     topicsById: new Map([[uuidFromString(TOPIC.id), { configs: new Map(), partitions: [{}] }]]),
     apply: ({ name, configs }: { name: string; configs: [string, string][] }) =>
       clusterState.set(name, new Map(configs)),
@@ -53,6 +55,19 @@ it('gives each set of merged requests its own ID, because a link recognizes its 
   const ids = sets.map((set) => restore(set.map((index) => requestOf(index, 1))).added[0]!.id)
   expect(ids.slice(0, 2)).toEqual([idOf(1), idOf(2)])
   expect(new Set(ids).size).toBe(sets.length)
+})
+
+it('keeps the ranges and times of some requests for a link, and counts the others', () => {
+  const spy = vi.spyOn(linkSelection, 'reservingLinkOf').mockReturnValue('l')
+  onTestFinished(() => spy.mockRestore())
+  const { added, skipped } = restore(Array.from({ length: 60 }, (_, at) => requestOf(at, 1)))
+  expect([added.length, skipped]).toEqual([26, 35])
+  expect(added.map(({ topics }) => topics[0])).toContainEqual({
+    ...TOPIC,
+    endOffsets: [1000],
+    sourceEndOffsets: [5000],
+    originalMs: 24,
+  })
 })
 
 it('merges no requests with different ranges, and adds only as many as fit', () => {

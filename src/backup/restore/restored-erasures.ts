@@ -7,6 +7,7 @@ import {
   erasuresOf,
 } from '../../broker/erasure/stored-erasure.ts'
 import { ERASURE_ENTRY_PREFIX, RESTORE_OWNER } from '../../broker/metadata/erasures.ts'
+import { reservingLinkOf } from '../../broker/metadata/link-selection.ts'
 import type { MetadataState } from '../../broker/metadata/metadata-image.ts'
 import { mirrorOf } from '../../broker/options/mirror-configs.ts'
 import { archiveEpochOf } from '../../broker/options/tiered-configs.ts'
@@ -26,6 +27,8 @@ import { sha256Hex } from '../repository/pack-file-writer.ts'
 /** These two limits leave space in the metadata for follow-ups and for the requests of users. */
 const ADDED_MAX = 50
 const ADDED_LENGTH_MAX = 2 * 1024 * 1024
+/** This many requests keep their ranges for a link, which prevents merging them. */
+const LINKED_MAX = ADDED_MAX / 2
 const HASHES_LENGTH_MAX = (ERASURE_KEYS_MAX * KEY_HASH_BYTES * 4) / 3
 /** Requests with longer topic lists are not merged, because the result might not fit into a batch. */
 const MERGED_TOPICS_LENGTH_MAX = 512 * 1024
@@ -70,13 +73,20 @@ export function restoreErasures(
   const isArchived = (topic: ErasureTopic) =>
     archivedIds.has(topic.id) || archiveEpochOf(imageOf(topic)?.configs ?? new Map()) !== null
   const exists = (topic: ErasureTopic) => imageOf(topic) !== undefined || isArchived(topic)
-  const later = stored
-    .filter(({ id }) => !state.clusterState.has(ERASURE_ENTRY_PREFIX + id))
-    .map((erasure) => ({
-      ...erasure,
-      topics: erasure.topics.map(clamp).filter((topic) => exists(topic) && isRepeated(erasure, topic)),
-    }))
-  let [count, length, skipped] = [0, 0, 0]
+  const missing = stored.filter(({ id }) => !state.clusterState.has(ERASURE_ENTRY_PREFIX + id))
+  // A link fetches the records beyond the backup again, even of a mirror that the backup lacks.
+  const isLinked = ({ name, coversAll }: ErasureTopic) => !coversAll && reservingLinkOf(state, name) !== null
+  const linked = missing.filter(({ kind, topics }) => kind === 'keys' && topics.some(isLinked))
+  const later = missing.map((erasure) => {
+    const keepsRanges = linked.slice(0, LINKED_MAX).includes(erasure)
+    const topics = erasure.topics.flatMap((topic) => {
+      if (keepsRanges && isLinked(topic))
+        return { sourceEndOffsets: topic.endOffsets, originalMs: erasure.createdMs, ...clamp(topic) }
+      return exists(topic) ? clamp(topic) : []
+    })
+    return { ...erasure, topics: topics.filter((topic) => isRepeated(erasure, topic)) }
+  })
+  let [count, length, skipped] = [0, 0, Math.max(0, linked.length - LINKED_MAX)]
   for (const erasure of merge(later.filter(({ topics }) => topics.length > 0))) {
     const configs = erasure.topics.flatMap((topic) => imageOf(topic)?.configs ?? [])
     const newLength = length + JSON.stringify(erasure).length

@@ -62,7 +62,7 @@ export async function reportRestore(
     )
   if (restored.skippedErasures > 0)
     io.log(
-      "too many erasure requests to repeat: the topics are free of their records, but the services' logs may not be; submit the requests since this backup again",
+      "too many erasure requests to repeat: the topics are free of their records, but the services' logs may not be, and a link can copy them again; submit the requests since this backup again, after any link has caught up",
     )
   const { erasedSchedules } = restored
   for (const line of describeErasedSchedules(erasedSchedules)) io.log(sanitizeForTerminal(line))

@@ -240,12 +240,12 @@ async function linkSwitch(
       if (action === 'failover' && lastKnown.length > 0)
         output.info(`${formatMirrorTopics(context, lastKnown)}the failover lost ${formatLoss(lag_seconds)}`)
       // An earlier failover has the same result as a promotion, but without its guarantees.
-      if (action === 'promote' && !dryRun && lastKnown.length === 0)
+      if (action === 'promote' && lastKnown.length === 0)
         output.info(`link ${name} had no mirror topics left, so this command has checked nothing`)
       return output.status(
         { ...data, topics: lastKnown, lag_seconds, problems: warnings },
         dryRun
-          ? `compared link ${name} with its source: it can be promoted when the source's clients have stopped; fence a Millrace source first`
+          ? `link ${name} can be promoted when the clients of its source have stopped; fence a Millrace source first`
           : `${action === 'promote' ? 'promoted' : 'failed over'} link ${name}: ${topics?.join(', ') ?? 'all its topics'} can be written`,
       )
     }

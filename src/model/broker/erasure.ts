@@ -30,8 +30,10 @@ export interface ErasureTopic {
   readonly name: string
   /** By partition index, the offset from which records are kept. */
   readonly endOffsets: readonly number[]
-  /** In a link's copy whose `endOffsets` were changed to those of a mirror, the source's. A repair can still fetch up to them. */
+  /** The original `endOffsets`, if a link or a restore has changed them to those of a mirror. A link can still fetch up to them. */
   readonly sourceEndOffsets?: readonly number[] | undefined
+  /** The original `createdMs`, if a restore has set `sourceEndOffsets`. The source can have reused those offsets since. */
+  readonly originalMs?: number | undefined
   /** Keeps the records with a later timestamp. It is never stored. */
   readonly timestampMsMax?: number | undefined
   /** If set, the request covers all partitions and offsets, because the topic was deleted or lost before it. */
@@ -89,6 +91,7 @@ const TOPIC_FIELDS = {
   name: matching(/^[\w.-]+$/, 249),
   endOffsets: isOffsets,
   sourceEndOffsets: optional(isOffsets),
+  originalMs: optional(integerInRange(0)),
   coversAll: optional(booleanValue),
   offsets: optional(listOf(isOffsets, ITEMS_MAX)),
 }

@@ -5,11 +5,13 @@ import { MirrorPartition } from '../../../src/broker/mirror/fetch/mirror-partiti
 import { MirrorStopped } from '../../../src/broker/mirror/fetch/mirror-steps.ts'
 import { alterConfigs } from '../../../src/kafka-client/admin/config-admin.ts'
 import { deleteTopic } from '../../../src/kafka-client/admin/topic-admin.ts'
+import { decodeRecords } from '../../../src/protocol/records.ts'
 import { runCli } from '../../support/clients/run-cli.ts'
 import { FaultyStore } from '../../support/fakes/faulty-store.ts'
 import { TIERED } from '../../support/fixtures/archive-fixture.ts'
 import { objectsWithMarker } from '../../support/fixtures/erasure.ts'
 import { eventually, LinkedCluster } from '../../support/fixtures/linked-cluster.ts'
+import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
 import { batchesOf } from '../../support/fixtures/mirror-control.ts'
 
 /* A link reports a request as done only if its cluster has none of the records. Each value is its producer's address. */
@@ -170,3 +172,35 @@ it("applies the source's requests during a failback, and rejects its own", async
   expect(await cli(b, 'cluster fence --reason switch')).toBe(0)
   expect(await a.link('promote l --quiet-period 0s')).toMatchObject({ exitCode: 0 })
 })
+
+it.each(['has', 'lacks'])(
+  'keeps its own erasure after a restore of a backup that %s the mirror',
+  async (state) => {
+    const [a, b] = await Promise.all([start(), start()])
+    await a.create(state === 'has' ? 'orders' : 'other', 1)
+    await b.mirror(a)
+    const backups = new MemoryBackups()
+    const older = await backups.takeFrom(b.api.brokers[0]!)
+    if (state === 'lacks') await a.create('orders', 1)
+    await a.produce('orders')
+    const untilEnd = (cluster: LinkedCluster, offset: number) =>
+      eventually(async () =>
+        expect(partsOf(cluster).registry.get('orders', 0)?.replica.highWatermark).toBe(offset),
+      )
+    const untilErased = (cluster: LinkedCluster) =>
+      eventually(async () => expect(erasuresOf(partsOf(cluster).metadata.image, true)).toEqual([]))
+    await untilEnd(b, 2)
+    await erase(b)
+    await untilErased(b)
+    await backups.takeFrom(b.api.brokers[0]!)
+    await a.produce('orders')
+    const dependencies = { fileSystem: await backups.restore(older) }
+    const restored = await LinkedCluster.start({ settings: SETTINGS, dependencies })
+    await restored.link('resume l')
+    await untilEnd(restored, 3)
+    await untilErased(restored)
+    const batches = await batchesOf(partsOf(restored).registry.get('orders', 0)!.log)
+    expect(batches.flatMap((batch) => decodeRecords(batch)).map(({ offset }) => offset)).toEqual([2])
+    expect(await restored.link('verify l')).toMatchObject({ exitCode: 0 })
+  },
+)

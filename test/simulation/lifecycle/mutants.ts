@@ -46,7 +46,7 @@ const LINK_MUTANTS: readonly LifecycleMutant[] = [
     /the promoted .* lacks|link verify succeeds, but .* lacks/,
     edit(
       `${MIRROR}/fetch/mirror-erasures.js`,
-      'timestampMsMax: erasure.createdMs',
+      'timestampMsMax: entry.originalMs ?? erasure.createdMs',
       'timestampMsMax: undefined',
     ),
   ),

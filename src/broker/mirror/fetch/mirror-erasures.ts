@@ -57,7 +57,7 @@ export class MirrorErasures {
                     ...entry,
                     id: `name ${entry.name}`,
                     endOffsets: entry.sourceEndOffsets ?? entry.endOffsets,
-                    timestampMsMax: erasure.createdMs,
+                    timestampMsMax: entry.originalMs ?? erasure.createdMs,
                   },
                 ],
           ),
