@@ -198,6 +198,13 @@ describe('the sync', () => {
     expect(await b.offsets('g')).toEqual({ orders: 5 })
   })
 
+  it('keeps its prefix when all its topics have been promoted one by one', async () => {
+    const [a, b] = await startPair()
+    await b.mirror(a, '--topics * --prefix a.')
+    expect(await b.link('failover l --topics a.orders')).toMatchObject({ exitCode: 0 })
+    expect(await b.link('alter l --prefix b.')).toMatchObject(failure(/cannot change the prefix/))
+  })
+
   it('copies nothing while the link is paused or the cluster is fenced', async () => {
     const [a, b] = await startPair()
     await b.mirror(a)

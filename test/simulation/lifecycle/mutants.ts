@@ -97,6 +97,8 @@ const LINK_MUTANTS: readonly LifecycleMutant[] = [
     'erase,tiering-on,delete-mirror',
     /an erasure is reported as done for the mirror/,
     edit(`${MIRROR}/control/erasure-sync.js`, '...deletedTopicsOf(image)', '...[]'),
+    // Otherwise, the link would notice that it has left the topic out, and report nothing as done.
+    edit(`${MIRROR}/control/link-history.js`, '[...live, ...deleted]', 'live'),
   ),
   mutant(
     'a restore does not pause its links',

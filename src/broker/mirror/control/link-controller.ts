@@ -280,8 +280,9 @@ export class LinkController {
       if (!isSameJson(linkOf(context.metadata.image, name), previous))
         throw new LinkError('conflict', `link ${name} was changed in the meantime: try again`)
       const mirrors = mirrorTopicsOf(context, name)
-      if (mirrors.length > 0 && link.prefix !== previous?.prefix)
-        throw new LinkError('conflict', `cannot change the prefix of link ${name}, which has mirror topics`)
+      // The prefix also determines the local names of the promoted topics.
+      if (mirrors.length + (previous?.promotedTopics?.length ?? 0) > 0 && link.prefix !== previous?.prefix)
+        throw new LinkError('conflict', `cannot change the prefix of link ${name}, which has mirrored topics`)
       const denial = ownerDenial(
         context,
         link,
