@@ -404,6 +404,29 @@ describe('promotion', () => {
     expect(await b.offsets('g')).toEqual({ orders: 3 })
   })
 
+  it('does not trust a list of groups during which a coordinator has moved', async () => {
+    let isMoving = true
+    let leaderEpoch = 100
+    const [a, b] = await startPair(
+      intercepting((api, response) => {
+        if (isMoving && api === 'ListGroups') {
+          Object.assign(response, { groups: [] })
+          leaderEpoch++
+        }
+        const topics = api === 'Metadata' ? (response.topics as { name: string; partitions: object[] }[]) : []
+        for (const partition of topics.find(({ name }) => name === '__consumer_offsets')?.partitions ?? [])
+          Object.assign(partition, { leaderEpoch })
+      }),
+    )
+    await a.commit('g', 'orders', 3)
+    await b.mirror(a)
+    for (const command of [`${PROMOTE} --timeout 0s`, 'verify l'])
+      expect(await b.link(command)).toMatchObject(failure(/coordinator of the source has just moved/))
+    isMoving = false
+    expect(await b.link(PROMOTE)).toMatchObject({ exitCode: 0 })
+    expect(await b.offsets('g')).toEqual({ orders: 3 })
+  })
+
   it("waits until another broker of the source confirms a partition's leader", async () => {
     let isrNodes = [1, 2]
     const [a, b] = await startPair(

@@ -9,6 +9,7 @@ it.each([
   ['copies a new offset', [at(5)], [], { commits: [copy(5)] }],
   ['limits it to the end of the mirror', [at(50)], [], { commits: [copy(10)] }],
   ['turns an equal local offset into a copy', [at(5)], [at(5)], { equal: [copy(5)] }],
+  ['leaves a local offset that only equals the end of the mirror', [at(50)], [at(10)], {}],
   ['leaves an equal copy', [at(5)], [copy(5)], {}],
   ['follows a reset with its own copy', [at(2)], [copy(5)], { commits: [copy(2)] }],
   ['reports that it moves a local offset', [at(7)], [at(5)], { commits: [copy(7)], moved: [at(5)] }],

@@ -1,3 +1,4 @@
+import { isSameJson } from '../../../base/collections.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { withTimeout } from '../../../base/timing.ts'
@@ -75,17 +76,28 @@ export async function listSourceGroups(
 }
 
 /**
- * Resolves to a warning if the source's user may not see whether all groups have a coordinator. A promotion then still
- * waits for the groups that have copies, because it requests their offsets by name: see `listOrphanedGroups`.
- * @throws LinkError if some groups have no coordinator, because no broker then lists them or returns an error
+ * Like `listSourceGroups`, but proves that the list is complete. Each broker lists only the groups that it coordinates at
+ * that moment, so a group is missed without an error if it has no coordinator, or if that moves between two responses.
+ *
+ * It adds a warning if the source's user may not see the coordinators. A promotion then still waits for the groups that have
+ * copies, because it requests their offsets by name: see `listOrphanedGroups`.
+ * @throws LinkError if the list can be incomplete
  */
-export async function requireCoordinators(link: Link, source: Cluster): Promise<LinkProblem[]> {
-  const [topic] = await source.describeTopics([OFFSETS_TOPIC])
-  if (topic?.partitions.some(({ leaderId }) => leaderId < 0))
+export async function listAllSourceGroups(link: Link, source: Cluster, problems: LinkProblem[]) {
+  if (link.groups.length === 0) return []
+  const [before] = await source.describeTopics([OFFSETS_TOPIC])
+  const groups = await listSourceGroups(link, source, problems)
+  const [after] = await source.describeTopics([OFFSETS_TOPIC])
+  const leadersOf = (topic: typeof after) =>
+    topic?.partitions.map((one) => `${one.partitionIndex} ${one.leaderId} ${one.leaderEpoch}`).sort()
+  if (after?.partitions.some(({ leaderId }) => leaderId < 0))
     throw new LinkError('conflict', `some groups have no coordinator: check ${OFFSETS_TOPIC} at the source`)
-  if (topic?.errorCode !== ERROR_CODES.TOPIC_AUTHORIZATION_FAILED) return []
+  if (!isSameJson(leadersOf(before), leadersOf(after)))
+    throw new LinkError('unavailable', 'a group coordinator of the source has just moved: try again')
   const message = `a group that has no coordinator and was never copied would be missed: allow the source's user to describe the topic ${OFFSETS_TOPIC}`
-  return [warningProblem('link', link.name, message)]
+  if (after?.errorCode === ERROR_CODES.TOPIC_AUTHORIZATION_FAILED)
+    problems.push(warningProblem('link', link.name, message))
+  return groups
 }
 
 /**
@@ -171,7 +183,8 @@ export function planOffsets(
     const offset = Math.min(entry.offset, endOffset)
     const isLocal = current !== undefined && !current.isCopied
     const isEqual = current?.offset === offset && current.metadata === entry.metadata
-    if (isEqual && isLocal) plan.equal.push({ ...current, isCopied: true })
+    // A local offset that only equals the end of a lagging mirror stays local, so that its later move is reported.
+    if (isEqual && isLocal && offset === entry.offset) plan.equal.push({ ...current, isCopied: true })
     if (isEqual) continue
     if (isLocal && current.offset > offset) plan.ahead.push(current)
     else plan.commits.push({ ...entry, offset, isCopied: true })

@@ -11,12 +11,12 @@ import { AclCopier } from './acl-sync.ts'
 import { ErasureCopier } from './erasure-sync.ts'
 import {
   type GroupOffsets,
+  listAllSourceGroups,
   listOrphanedGroups,
   listSourceGroups,
   OffsetCopier,
   type RoundKind,
   readGroupOffsets,
-  requireCoordinators,
   type SourceGroup,
   shareGroupWarning,
 } from './group-sync.ts'
@@ -228,10 +228,11 @@ export class LinkSync {
 
   async #listGroups(round: Round): Promise<void> {
     const { link, problems, kind } = round
-    const retry = kind === 'periodic' ? PERIODIC_RETRY : undefined
-    const groups = await this.read(link, (source) => listSourceGroups(link, source, problems, retry))
-    if (kind !== 'periodic' && link.groups.length > 0)
-      problems.push(...(await this.read(link, (source) => requireCoordinators(link, source))))
+    const groups = await this.read(link, (source) =>
+      kind === 'periodic'
+        ? listSourceGroups(link, source, problems, PERIODIC_RETRY)
+        : listAllSourceGroups(link, source, problems),
+    )
     round.groups = groups
     this.#offsets.retainOnly(new Set(groups.map(({ groupId }) => groupId)))
   }

@@ -10,7 +10,7 @@ import { selectsTopic } from '../../metadata/link-selection.ts'
 import type { TopicImage } from '../../metadata/metadata-image.ts'
 import { mirrorOf } from '../../options/mirror-configs.ts'
 import type { ComparisonRequest } from '../mirror-dependencies.ts'
-import { listSourceGroups, readGroupOffsets } from './group-sync.ts'
+import { listAllSourceGroups, readGroupOffsets } from './group-sync.ts'
 import {
   asOwner,
   isStoppedForGood,
@@ -201,7 +201,7 @@ function summarize(comparisons: readonly PartitionComparison[], statuses: readon
 async function verifyGroups(context: LinkContext, link: Link, sync: LinkSync, topics: readonly TopicImage[]) {
   const problems: LinkProblem[] = []
   const names = new Set(topics.map(({ name }) => name))
-  const listed = await sync.read(link, (source) => listSourceGroups(link, source, problems))
+  const listed = await sync.read(link, (source) => listAllSourceGroups(link, source, problems))
   const readSource = async () => {
     const offsets = new Map<string, readonly CommittedOffset[]>()
     for (const chunk of chunksOf(
