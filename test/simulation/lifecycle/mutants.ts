@@ -193,6 +193,8 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     'back-up,erase,recover',
     /the recovery of .* has the erased/,
     edit('src/backup/recover/recovery-erasures.js', 'of target.names', 'of []'),
+    // The archive has the same requests.
+    edit('src/backup/recover/recovery-erasures.js', 'createdMs >= newest.takenAtMs', 'false'),
   ),
   mutant(
     'a recovery ignores the folders that came after the last backup',
@@ -243,7 +245,8 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
   mutant(
     'pruning deletes the last backup of a deleted topic',
     'delete-topic,back-up,prune,recover',
-    /the recovery of .* lacks/,
+    // The name can then select a later topic.
+    /the recovery of .* (lacks|of another topic)/,
     edit('src/backup/prune.js', '!kept.has(sequence)', 'true'),
   ),
 ]
