@@ -15,6 +15,9 @@ const OUTAGE_MS = 1_500
 /** The share of requests that get each fault. Only writes hang, and they do so after they have taken effect. */
 const FAULTS = { '503': 0.05, outage: 0.002, stall: 0.03, 'lost response': 0.04, hang: 0.01 }
 
+const urlOf = ({ url }: IncomingMessage) => new URL(url!, 'http://localhost')
+const keyOf = (request: IncomingMessage) =>
+  decodeURIComponent(urlOf(request).pathname.slice(`/${BUCKET}/`.length))
 const failure = (status: number, code: string): Reply => [status, `<Error><Code>${code}</Code></Error>`]
 
 /**
@@ -25,6 +28,9 @@ export class FaultyS3Server extends EventEmitter {
   readonly objects = new Map<string, Buffer>()
   /** The keys of the objects that were read beyond their header. */
   readonly downloadedKeys = new Set<string>()
+  /** The keys that were deleted while their upload hung, and that the client's retry has then stored again. */
+  readonly revivedKeys = new Set<string>()
+  readonly #hungKeys = new Set<string>()
   /** The number of requests by method and fault. */
   readonly counts = new Map<string, number>()
   readonly #server = createServer((request, response) => {
@@ -76,6 +82,7 @@ export class FaultyS3Server extends EventEmitter {
     else if (fault === 'stall') await sleep(this.#random() * STALL_MS_MAX)
     const [status, body, headers] = isRejected ? failure(503, 'SlowDown') : this.#apply(request, content)
     if (isWrite && !isRejected) this.emit('written')
+    if (fault === 'hang' && request.method === 'PUT') this.#hungKeys.add(keyOf(request))
     if (fault === 'hang') return
     if (fault === 'lost response' && isWrite) return void response.destroy()
     response.writeHead(status, { ...headers, 'content-length': Buffer.byteLength(body) })
@@ -83,12 +90,14 @@ export class FaultyS3Server extends EventEmitter {
     else response.end(body)
   }
 
-  #apply({ method, url, headers }: IncomingMessage, content: Buffer): Reply {
-    const { pathname, searchParams } = new URL(url!, 'http://localhost')
-    const key = decodeURIComponent(pathname.slice(`/${BUCKET}/`.length))
+  #apply(request: IncomingMessage, content: Buffer): Reply {
+    const { method, headers } = request
+    const { searchParams } = urlOf(request)
+    const key = keyOf(request)
     const bytes = this.objects.get(key)
     if (method === 'PUT') {
       if (bytes !== undefined && headers['if-none-match'] === '*') return failure(412, 'PreconditionFailed')
+      if (bytes === undefined && this.#hungKeys.has(key)) this.revivedKeys.add(key)
       this.objects.set(key, content)
       return [200, '']
     }

@@ -24,7 +24,7 @@ interface ArchiveCheck {
   readonly object_count: number
   readonly damaged: readonly object[]
   readonly unchecked: readonly object[]
-  readonly unaccounted: readonly object[]
+  readonly unaccounted: readonly { readonly prefix: string }[]
 }
 
 /** The `--tiered` option of the crash and chaos harnesses: a faulty bucket, and the final check of its content. */
@@ -78,7 +78,7 @@ export class Tiering {
 
   /** Ends the bucket's faults, and runs `millrace archive check --full` on the broker at `http`. */
   async check(http: string): Promise<void> {
-    const { objects, downloadedKeys, counts } = this.#bucket
+    const { objects, downloadedKeys, revivedKeys, counts } = this.#bucket
     // Only fetches and timestamp lookups have downloaded records so far.
     const downloaded = downloadedKeys.size
     if (downloaded === 0) this.violations.push({ rule: 'archive-unused', detail: 'no client read an object' })
@@ -88,14 +88,19 @@ export class Tiering {
     const check = await runCheck(http)
     if (check === null)
       return void this.violations.push({ rule: 'archive-unchecked', detail: 'the check timed out' })
-    for (const kind of ['damaged', 'unaccounted'] as const)
-      for (const finding of check[kind])
+    // The retry of a hanging upload comes up to a minute later, and thus after this harness's short deletion delay.
+    const unaccounted = check.unaccounted.filter(({ prefix }) =>
+      [...objects.keys()].some((key) => key.startsWith(prefix) && !revivedKeys.has(key)),
+    )
+    for (const [kind, findings] of Object.entries({ damaged: check.damaged, unaccounted }))
+      for (const finding of findings)
         this.violations.push({ rule: `archive-${kind}`, detail: JSON.stringify(finding) })
     const requests = [...counts].sort().map(([name, count]) => `${count} ${name}`)
     console.log(`requests to the bucket: ${requests.join(', ')}`)
     console.log(
       `clients read ${downloaded} objects; ${[...objects.keys()].filter(isRecordObject).length} remain; ` +
-        `${check.object_count} checked, ${check.damaged.length} damaged, ${check.unaccounted.length} unaccounted`,
+        `${check.object_count} checked, ${check.damaged.length} damaged, ${check.unaccounted.length} unaccounted, ` +
+        `${revivedKeys.size} stored again after their deletion`,
     )
   }
 }
