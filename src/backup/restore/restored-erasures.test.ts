@@ -1,7 +1,7 @@
-import { expect, it, onTestFinished, vi } from 'vitest'
+import { expect, it } from 'vitest'
 import { uuidFromString } from '../../base/uuid.ts'
 import { erasuresOf } from '../../broker/erasure/stored-erasure.ts'
-import * as linkSelection from '../../broker/metadata/link-selection.ts'
+import { LINK_DEFINITION } from '../../broker/metadata/links.ts'
 import type { MetadataState } from '../../broker/metadata/metadata-image.ts'
 import type { Erasure, ErasureTopic } from '../../model/broker/erasure.ts'
 import type { BackupManifest } from '../repository/manifest.ts'
@@ -23,11 +23,11 @@ const requestOf = (index: number, keyCount: number, topic: Partial<ErasureTopic>
 })
 
 /** Restores a backup whose only partition ends at offset 1000. */
-function restore(stored: readonly Erasure[]) {
+function restore(stored: readonly Erasure[], links = new Map()) {
   const clusterState = new Map<string, Map<string, string>>()
   const state = {
     clusterState,
-    links: new Map(),
+    links,
     topicsById: new Map([[uuidFromString(TOPIC.id), { configs: new Map(), partitions: [{}] }]]),
     apply: ({ name, configs }: { name: string; configs: [string, string][] }) =>
       clusterState.set(name, new Map(configs)),
@@ -58,9 +58,9 @@ it('gives each set of merged requests its own ID, because a link recognizes its 
 })
 
 it('keeps the ranges and times of some requests for a link, and counts the others', () => {
-  const spy = vi.spyOn(linkSelection, 'reservingLinkOf').mockReturnValue('l')
-  onTestFinished(() => spy.mockRestore())
-  const { added, skipped } = restore(Array.from({ length: 60 }, (_, at) => requestOf(at, 1)))
+  const links = new Map([['l', new Map([[LINK_DEFINITION, JSON.stringify({ topics: ['*'] })]])]])
+  const requests = Array.from({ length: 60 }, (_, at) => requestOf(at, 1))
+  const { added, skipped } = restore(requests, links)
   expect([added.length, skipped]).toEqual([26, 35])
   expect(added.map(({ topics }) => topics[0])).toContainEqual({
     ...TOPIC,
