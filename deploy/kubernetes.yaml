@@ -214,6 +214,9 @@ spec:
           # A rolling update restarts the next broker only after this one has caught up.
           readinessProbe:
             httpGet: { path: /health/caught-up, port: http, scheme: HTTP }
+            # Cluster DNS can return a pod's previous address for 30 s. Until then, clients cannot reach the partitions
+            # that the next broker would hand over. Unlike minReadySeconds, this delay also applies to a node drain.
+            initialDelaySeconds: 30
             periodSeconds: 5
             timeoutSeconds: 5
   volumeClaimTemplates:
@@ -228,4 +231,4 @@ spec:
         resources:
           requests:
             storage: 100Gi
-# Checksum: b784f1bbbfd81bb8a76a05786ab1849882e3cd4e8ec235c924dc40157a61f4a2
+# Checksum: 3cc4d1f80551d8f3641b65941bf21c1f9af613361efdfcbf5357a432f6b5a40e

@@ -67,8 +67,9 @@ function formatType(definition: OptionDefinition): string {
   return type
 }
 
-function description({ doc, kafkaDifference, isMillraceOnly }: OptionDefinition): string {
+function description({ doc, kafkaDifference, isMillraceOnly, scope }: OptionDefinition): string {
   const notes = [
+    scope === 'broker' ? '*Each broker may have its own value.*' : '',
     isMillraceOnly === true ? '*Not a Kafka broker config.*' : '',
     kafkaDifference ? `*Differs from Kafka: ${kafkaDifference}.*` : '',
   ]

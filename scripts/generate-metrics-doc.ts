@@ -38,6 +38,7 @@ const SECTIONS: readonly Section[] = [
   { title: 'Erasure', names: /^erasure/ },
   { title: 'Encryption at rest', names: /^encryption/ },
   { title: 'Mirror topics', names: /^mirror/ },
+  { title: 'Backups', names: /^(backup|repository)/ },
   { title: 'Clock', names: /^clock/ },
   { title: 'Security', names: /^(logins|authorizations|audit)/ },
   ...SERVICE_MANIFESTS.flatMap(({ metricsSection: section }) =>

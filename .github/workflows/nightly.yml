@@ -21,19 +21,38 @@ jobs:
         with:
           node-version: "26"
           cache: npm
-      - run: sudo apt-get update -qq && sudo apt-get install -y -qq wrk bubblewrap prometheus postgresql pgbouncer redis-server python3-venv
+      - run: sudo apt-get update -qq && sudo apt-get install -y -qq wrk buildah containernetworking-plugins prometheus postgresql pgbouncer redis-server python3-venv
+      # The runner already has containerd, runc and iptables.
       - name: Install the tools of test/deploy
         run: |
           "$CONDA/bin/conda" create -q -y -p "$RUNNER_TEMP/tools" --override-channels -c conda-forge \
-            kubernetes-helm kubernetes-client kubernetes-server etcd
+            kubernetes-helm kubernetes-client kubernetes-server=1.34 kubernetes-node=1.34 etcd coredns
           mkdir "$RUNNER_TEMP/bin"
-          ln -s "$RUNNER_TEMP"/tools/bin/{helm,kubectl,kube-apiserver,etcd} "$RUNNER_TEMP/bin"
+          ln -s "$RUNNER_TEMP"/tools/bin/{helm,kubectl,kubelet,kube-{apiserver,controller-manager,scheduler,proxy},etcd,coredns} "$RUNNER_TEMP/bin"
           echo "$RUNNER_TEMP/bin" >> "$GITHUB_PATH"
           sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: npm ci --no-audit --no-fund
       - run: MILLRACE_FULL_SIZE=1 npm run test:nightly
       - name: Run the soak test, which needs root
         run: sudo env "PATH=$PATH" npx vitest run soak.nightly
+      - name: Run the chart on Kubernetes, which needs root
+        run: sudo env "PATH=$PATH" MILLRACE_REQUIRE_CLIENTS=1 npx vitest run deploy/kubernetes.nightly
+
+  systemd:
+    name: The production page under systemd and Compose
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: "24"
+          cache: npm
+      - run: sudo apt-get update -qq && sudo apt-get install -y -qq debootstrap debian-archive-keyring
+      - run: npm ci --no-audit --no-fund
+      - run: sudo env "PATH=$PATH" MILLRACE_REQUIRE_CLIENTS=1 npx vitest run test/deploy/systemd
 
   release:
     name: Release artifacts

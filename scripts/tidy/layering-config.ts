@@ -375,6 +375,7 @@ export const EDGES: readonly Edge[] = [
     files: [
       'src/model/security/keyring.ts',
       'src/broker/peers/handshake-proof.ts',
+      'src/broker/cluster/config-comparison.ts',
       'src/broker/mirror/control/link-definition.ts',
       'src/broker/mirror/control/erasure-sync.ts',
       'src/broker/erasure/link-queries.ts',

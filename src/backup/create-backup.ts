@@ -6,7 +6,8 @@ import { PeriodicTask, sleep } from '../base/timing.ts'
 import { ERASURE_ENTRY_PREFIX } from '../broker/metadata/erasures.ts'
 import { isReservedTopic, METADATA_TOPIC } from '../broker/metadata/internal-topics.ts'
 import { ARCHIVE_ENTRY_PREFIX } from '../broker/options/tiered-configs.ts'
-import type { ClusterSnapshot, SnapshotPartition } from '../model/broker/cluster-snapshot.ts'
+import type { BackupReport, ClusterSnapshot, SnapshotPartition } from '../model/broker/cluster-snapshot.ts'
+import { EncryptedStore } from '../storage/objects/encrypted-store.ts'
 import { StoreError, type StoreLock } from '../storage/objects/object-store.ts'
 import { BackupDraft } from './backup-draft.ts'
 import { type ClusterSource, PartitionReadError } from './cluster-source.ts'
@@ -55,8 +56,8 @@ interface BackupOptions {
    */
   readonly isPartial: boolean
   readonly onProgress?: (progress: BackupProgress) => void
-  /** Called after the commit, with the snapshot's ID, or with null if the backup is partial. */
-  readonly onCommitted?: (snapshotId: string | null) => Promise<void>
+  /** Called after the commit, with the notice for the brokers. */
+  readonly onCommitted?: (report: Omit<BackupReport, 'intervalMs'>) => Promise<void>
 }
 
 /**
@@ -117,7 +118,14 @@ class BackupRun {
     // A promotion writes its object and then reads the newest manifest. This is the opposite order, so a
     // backup that succeeds is never missing from a promoted cluster.
     await throwIfPromoted(repository.store)
-    await this.#options.onCommitted?.(backup.behindCount === 0 ? (snapshot.id ?? null) : null)
+    await this.#options.onCommitted?.({
+      repository: repository.store.url,
+      snapshotId: backup.behindCount === 0 ? (snapshot.id ?? null) : null,
+      clusterId: snapshot.clusterId,
+      takenAtMs: snapshot.takenAtMs,
+      isEncrypted: repository.store instanceof EncryptedStore,
+      behindCount: backup.behindCount,
+    })
     return backup
   }
 

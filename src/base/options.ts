@@ -19,6 +19,16 @@ export interface OptionDetails {
   /** Whether the value can be changed while the broker runs. */
   readonly dynamic?: boolean
   /**
+   * `broker` if each broker may have its own value, as for an address, a path or a limit that follows its hardware.
+   * Otherwise, `millrace cluster health` warns if the brokers of a cluster differ in this option (ADR 138).
+   */
+  readonly scope?: 'broker'
+  /**
+   * Returns the part of a valid value that must be the same on all brokers, whatever the scope. Null stands for an
+   * unset option.
+   */
+  readonly sharedPart?: (text: string) => string | null
+  /**
    * Why the option is accepted and reported but has no effect in Millrace. Absent if the option takes effect.
    */
   readonly ignoredReason?: string

@@ -74,7 +74,7 @@ describe('JSON output', () => {
     const calls = readdirSync(root, { recursive: true, encoding: 'utf8' })
       .filter((path) => /(?<!\.test)\.ts$/.test(path) && !path.startsWith('common/io/'))
       .map((path) => [path, readFileSync(`${root}/${path}`, 'utf8').split('JSON.stringify').length - 1])
-    // These calls build requests, text output, logs and Kafka's file formats.
+    // These calls build requests, text output, logs, config files and Kafka's file formats.
     expect(Object.fromEntries(calls.filter(([, count]) => count))).toEqual({
       'demo/run-demo.ts': 1,
       'demo/shop-workload.ts': 1,
@@ -84,6 +84,8 @@ describe('JSON output', () => {
       'outbox/outbox-table.ts': 1,
       'partition/reassignment-file.ts': 1,
       'schedule/set-import-commands.ts': 1,
+      'security/production/generated-files.ts': 1,
+      'security/production/prepare-installation.ts': 1,
       'start/broker-logger.ts': 2,
       'webhook/verify-delivery.ts': 1,
     })

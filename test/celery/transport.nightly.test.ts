@@ -8,7 +8,7 @@ import { CELERY_VERSION, runTransportTests, startCeleryBroker } from './support.
 
 const OLDEST_CELERY_VERSION = '5.4.0'
 const TOOLS = ['pytest==9.2.0', 'gevent==26.9.0', 'flower==2.2.0']
-/** The permissions that the guide lists, and `delete` for `celery purge`. */
+/** The permissions of the preset `worker` for each test's prefix, and `delete` for `celery purge`. */
 const SCOPE = [
   ...['read', 'write', 'alter', 'delete'].map((operation) => ({ type: 'queue', name: 'shop-', operation })),
   ...['read', 'write', 'create'].map((operation) => ({ type: 'topic', name: 'shop', operation })),

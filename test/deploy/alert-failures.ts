@@ -44,7 +44,7 @@ function worsening(first: Snapshot, second: Snapshot): Samples {
   const at = (minute: number): Snapshot =>
     new Map(
       [...second].map(([name, value]) => {
-        const isGrowing = /_(total|sum|count|lag_seconds)\{/.test(name)
+        const isGrowing = /_(total|sum|count|lag_seconds|backup_age_seconds)\{/.test(name)
         return [name, isGrowing ? value + minute * (value - (first.get(name) ?? 0)) : value]
       }),
     )
@@ -87,19 +87,15 @@ async function startBroker(services: readonly BuiltInService[] = [], settings = 
   }
 }
 
-/** Starts a broker, and provides the backup commands that write a metrics file. */
+/** Starts a broker, and provides the backup commands. */
 async function startBackupSite() {
   const site = await startBroker()
   const { cluster } = site.fixture
   const directory = testDirectory()
-  const startSeconds = Math.floor(cluster.environment.wallMs() / 1_000) - 1
+  const path = `${directory}/standby.prom`
   function start(command: string, args: string) {
     const io = new FakeIo(cluster.environment)
-    const path = `${directory}/${command}.prom`
-    const running = runProgram(
-      `backup ${command} ${directory}/repository ${args} --metrics ${path}`.split(' '),
-      io,
-    )
+    const running = runProgram(`backup ${command} ${directory}/repository ${args}`.split(' '), io)
     async function stop(): Promise<void> {
       io.interrupt()
       await cluster.done(running)
@@ -108,32 +104,30 @@ async function startBackupSite() {
     async function scrapeWhen(pattern: RegExp): Promise<Snapshot> {
       const read = () => (existsSync(path) ? readFileSync(path, 'utf8') : '')
       await cluster.until(() => pattern.test(read()))
-      // The clock of promtool starts at 0.
-      const text = read().replace(
-        /(?<=_timestamp_seconds )[1-9]\S+/,
-        (time) => `${Number(time) - startSeconds}`,
-      )
-      return snapshotOf(text, command)
+      return snapshotOf(read(), command)
     }
-    return { stop, scrapeWhen }
+    const logs = (pattern: RegExp) => cluster.until(() => io.notes.some((note) => pattern.test(note)))
+    return { stop, scrapeWhen, logs }
   }
   const { port, httpUrl } = site.broker()
   return {
     ...site,
     schedule: (http = httpUrl) =>
       start('schedule', `--every 5s --bootstrap 127.0.0.1:${port} --http ${http}`),
-    follow: () => start('restore', `--follow --data ${directory}/standby`),
+    follow: () => start('restore', `--follow --data ${directory}/standby --metrics ${path}`),
+    scrapeBackups: async () =>
+      snapshotOf((await cluster.done(site.broker().broker.metrics!.scrape())).text, 1, 'millrace', true),
   }
 }
 
-const BACKED_UP = /_last_timestamp_seconds [1-9]/
-const BACKUP_FAILED = /_backup_failures [1-9]/
+const BACKED_UP = /^created backup/
+const BACKUP_FAILED = /^backup failed/
 const LAG_KNOWN = /_lag_seconds \d/
 
 async function startStandby() {
   const site = await startBackupSite()
   const backups = site.schedule()
-  await backups.scrapeWhen(BACKED_UP)
+  await backups.logs(BACKED_UP)
   const follower = site.follow()
   return { ...site, backups, follower, current: await follower.scrapeWhen(LAG_KNOWN) }
 }
@@ -404,20 +398,24 @@ export const FAILURES: readonly Failure[] = [
     name: 'the backup scheduler has never reached the broker',
     alerts: ['BackupMissing'],
     async record() {
-      const { schedule, scrapeAfter } = await startBackupSite()
-      const failing = await schedule('127.0.0.1:1').scrapeWhen(BACKUP_FAILED)
-      return extend([new Map([...failing, ...(await scrapeAfter(SETTLE_MS))]), MINUTES])
+      const { schedule, scrapeAfter, scrapeBackups } = await startBackupSite()
+      await schedule('127.0.0.1:1').logs(BACKUP_FAILED)
+      await scrapeAfter(SETTLE_MS)
+      return extend([await scrapeBackups(), MINUTES])
     },
   },
   {
-    name: 'the backup scheduler loses the broker',
+    name: 'the backup scheduler stops',
     alerts: ['BackupOld'],
     async record() {
-      const { fixture, schedule } = await startBackupSite()
+      const { schedule, scrapeAfter, scrapeBackups } = await startBackupSite()
       const backups = schedule()
-      const before = await backups.scrapeWhen(BACKED_UP)
-      await fixture.stop(fixture.running[0]!)
-      return extend([before, 1], [await backups.scrapeWhen(BACKUP_FAILED), MINUTES])
+      await backups.logs(BACKED_UP)
+      await backups.stop()
+      await scrapeAfter(SETTLE_MS)
+      const first = await scrapeBackups()
+      await scrapeAfter(60_000)
+      return worsening(first, await scrapeBackups())
     },
   },
   {

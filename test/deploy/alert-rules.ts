@@ -72,12 +72,21 @@ export type Snapshot = ReadonlyMap<string, number>
 
 const USED_NAMES = new Set(RULES.flatMap(({ expr }) => expr.match(/\w+/g)!))
 
-/** Parses the metrics of one target, and adds the labels that Prometheus would add. */
-export function snapshotOf(text: string, instance: number | string, job = 'millrace'): Snapshot {
+/** Parses the metrics of one target, and adds the labels that Prometheus would add. Omits backups unless `hasBackups`. */
+export function snapshotOf(
+  text: string,
+  instance: number | string,
+  job = 'millrace',
+  hasBackups = false,
+): Snapshot {
   const snapshot = new Map<string, number>()
   // The memory and the open files are those of the test runner.
   for (const [, name, labels = '', value] of `up 1\n${text}`.matchAll(/^(\w+)(?:\{(.*)\})? (\S+)$/gm))
-    if (USED_NAMES.has(name!) && !name!.startsWith('process_'))
+    if (
+      USED_NAMES.has(name!) &&
+      !name!.startsWith('process_') &&
+      (hasBackups || !name!.startsWith('millrace_backup'))
+    )
       snapshot.set(
         `${name}{job="${job}",instance="${instance}",${labels}}`,
         Number(value!.replace('Inf', 'Infinity')),
@@ -85,7 +94,7 @@ export function snapshotOf(text: string, instance: number | string, job = 'millr
   return snapshot
 }
 
-/** Holds each snapshot for some minutes. Unless the snapshots include a backup scheduler, backups run all the time. */
+/** Holds each snapshot for some minutes. */
 export function extend(...phases: readonly (readonly [Snapshot, minutes: number])[]): Samples {
   const names = [...new Set(phases.flatMap(([snapshot]) => [...snapshot.keys()]))]
   const valuesOf = (name: string) =>
@@ -93,9 +102,5 @@ export function extend(...phases: readonly (readonly [Snapshot, minutes: number]
       .flatMap(([snapshot, minutes]) => Array(minutes).fill(snapshot.get(name) ?? 'stale'))
       .join(' ')
       .replaceAll('Infinity', 'Inf')
-  const lastBackup = 'millrace_backup_last_timestamp_seconds'
-  return {
-    ...Object.fromEntries(names.map((name) => [name, valuesOf(name)])),
-    ...(!names.some((name) => name.startsWith(lastBackup)) && { [lastBackup]: `1+60x${MINUTES}` }),
-  }
+  return Object.fromEntries(names.map((name) => [name, valuesOf(name)]))
 }

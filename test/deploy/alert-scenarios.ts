@@ -139,7 +139,7 @@ export interface Timeline {
 const byLabel = (name: string, label: string, values: Samples): Samples =>
   Object.fromEntries(Object.entries(values).map(([key, each]) => [`${name}{${label}="${key}"}`, each]))
 
-const LAST_BACKUP = 'millrace_backup_last_timestamp_seconds'
+const BACKUP_AGE = 'millrace_backup_age_seconds'
 const FOLLOWERS = byLabel('millrace_standby_lag_seconds', 'instance', {
   current: '7+0.1x15',
   'no backups': '7+60x15',
@@ -167,25 +167,34 @@ export const TIMELINES: readonly Timeline[] = [
     firing: { 55: 1, 62: 2, 70: 1 },
   },
   {
-    // No scheduler, then one without a backup, then backups, and then no scheduler again.
+    // The first backup comes after 100 minutes.
     alert: 'BackupMissing',
-    samples: { millrace_build_info: '1x200', [LAST_BACKUP]: '_x50 0x49 6000+60x29 stale' },
-    firing: { 25: 0, 30: 1, 90: 1, 110: 0, 170: 1 },
+    samples: { [BACKUP_AGE]: 'Inf+0x99 5x100' },
+    firing: { 25: 0, 30: 1, 90: 1, 110: 0 },
   },
   {
-    // Hourly backups stop, while a second scheduler has an older file.
+    // Hourly backups stop, while a broker that was cut off knows only an older one.
     alert: 'BackupOld',
     samples: {
-      ...byLabel(LAST_BACKUP, 'instance', { a: '1+60x240 14401x240', b: '1x480' }),
-      'millrace_backup_interval_seconds{instance="a"}': '3600x480',
+      ...byLabel(BACKUP_AGE, 'instance', { a: '1x240 1+60x240', b: '1+60x480' }),
+      millrace_backup_age_limit_seconds: '9000x480',
     },
     firing: { 385: 0, 405: 1 },
   },
   {
-    // The time of the backup is in the future.
-    alert: 'BackupOld',
-    samples: { [LAST_BACKUP]: constant(999_999), millrace_backup_interval_seconds: constant(60) },
-    firing: { 10: 1 },
+    // A rolling change ends after 20 minutes. Another difference lasts, and the controller changes meanwhile.
+    alert: 'ConfigDiffers',
+    samples: {
+      'millrace_config_values{config="rolled",instance="1"}': '2x20 stale',
+      'millrace_config_values{config="forgotten",instance="1"}': '2x20 stale',
+      'millrace_config_values{config="forgotten",instance="2"}': '_x22 2x50',
+    },
+    firing: { 25: 0, 35: 1 },
+  },
+  {
+    alert: 'ConfigUnchecked',
+    samples: { millrace_config_unchecked_brokers: constant(1) },
+    firing: { 25: 0, 35: 1 },
   },
   { alert: 'BackupPartial', samples: { millrace_backup_partitions_behind: constant(2) }, firing: { 30: 1 } },
   { alert: 'StandbyBehind', samples: FOLLOWERS, firing: { 2: 0, 6: 1 } },

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { BACKUP_METRICS, STANDBY_METRICS } from '../../src/cli/backup/metrics-file.ts'
+import { STANDBY_METRICS } from '../../src/cli/backup/metrics-file.ts'
 import { jobService } from '../../src/extensions/jobs/service.ts'
 import { scheduler } from '../../src/extensions/scheduler/service.ts'
 import { webhooks } from '../../src/extensions/webhooks/service.ts'
@@ -152,7 +152,7 @@ describe.skipIf(lacksTools('promtool'))('the alerts', () => {
   function expectKnownSeries(scenarios: readonly Samples[]): void {
     for (const series of scenarios.flatMap(Object.keys)) {
       const name = series.split('{')[0]!
-      if (name in BACKUP_METRICS || name in STANDBY_METRICS) continue
+      if (name in STANDBY_METRICS) continue
       const labels = series.match(/\w+(?==)/g) ?? []
       expect(known.get(name)?.labels, series).toEqual(expect.arrayContaining([...labels, 'job']))
     }

@@ -1,10 +1,9 @@
-import { generateKeyPairSync } from 'node:crypto'
-import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
 import { Child, run } from '../support/runtime/child-process.ts'
 import { freePorts } from '../support/runtime/free-ports.ts'
 import { testDirectory } from '../support/runtime/test-directory.ts'
+import { prepareApiServer } from './kubernetes/control-plane.ts'
 import { CHART, DEPLOY, documentedValues, lacksTools, render, TOOL_MS } from './manifests.ts'
 
 /** The Go modules that hold the schemas of the custom resources, and the files in them. */
@@ -36,26 +35,7 @@ async function startApiServer(): Promise<void> {
     string,
     string,
   ]
-  const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
-  const kubeconfig = {
-    clusters: [{ name: 'test', cluster: { server: `https://${api}`, 'insecure-skip-tls-verify': true } }],
-    users: [{ name: 'test', user: { token: 'test' } }],
-    contexts: [{ name: 'test', context: { cluster: 'test', user: 'test' } }],
-    'current-context': 'test',
-  }
-  const files = {
-    key: privateKey.export({ type: 'sec1', format: 'pem' }),
-    tokens: 'test,test,test,system:masters\n',
-    kubeconfig: JSON.stringify(kubeconfig),
-  }
-  for (const [name, text] of Object.entries(files))
-    writeFileSync(join(directory, name), text, { mode: 0o600 })
-  const commands = [
-    `etcd --listen-client-urls=http://${etcd} --advertise-client-urls=http://${etcd} --listen-peer-urls=http://${etcdPeers}`,
-    `kube-apiserver --etcd-servers=http://${etcd} --cert-dir=. --token-auth-file=tokens --bind-address=127.0.0.1
-     --secure-port=${api.split(':')[1]} --advertise-address=192.0.2.1 --service-cluster-ip-range=10.0.0.0/24
-     --service-account-key-file=key --service-account-signing-key-file=key --service-account-issuer=test`,
-  ]
+  const commands = prepareApiServer(directory, { api, etcd, etcdPeers })
   for (const [program, ...args] of commands.map((line) => line.split(/\s+/)))
     servers.push(new Child(program!, args, { directory }))
   const readiness = () => kubectl('get --raw /readyz').catch(() => servers[1]!.stderr.slice(-2_000))

@@ -80,8 +80,7 @@ describe.skipIf(lacksTools('helm', 'promtool'))('the Helm chart', () => {
     for (const timeline of TIMELINES.filter(({ alert }) => !alert.startsWith('Standby'))) {
       const samples = Object.entries(timeline.samples).map(([series, values]) => {
         const [name, labels = '}'] = series.split('{')
-        const job = series.startsWith('millrace_backup') ? 'default/millrace/backup' : 'default/millrace'
-        return [`${name}{job="${job}",${labels}`, values]
+        return [`${name}{job="default/millrace",${labels}`, values]
       })
       await expectTimeline({ ...timeline, samples: Object.fromEntries(samples) }, rules)
     }

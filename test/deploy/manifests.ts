@@ -60,10 +60,6 @@ export function secretValue(objects: readonly Manifest[], name: string, key: str
   return Buffer.from(find(objects, 'Secret', name).data![key]!, 'base64').toString()
 }
 
-export function matches(selector: Labels, labels: Labels = {}): boolean {
-  return Object.entries(selector).every(([name, value]) => labels[name] === value)
-}
-
 /** Returns the example in docs/operations/kubernetes.md that starts with the comment `# NAME`. */
 export function documentedValues(name: string): Record<string, object> {
   const guide = readFileSync(join(packageRoot, 'docs/operations/kubernetes.md'), 'utf8')

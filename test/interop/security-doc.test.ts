@@ -72,7 +72,8 @@ async function millrace(line: string): Promise<string> {
 
 async function runCommand(command: string): Promise<string> {
   if (command.startsWith('millrace start ')) await start()
-  else if (command.startsWith('millrace ')) return await millrace(localize(command).slice('millrace '.length))
+  else if (command.startsWith('millrace '))
+    return await millrace(localize(command).replace(/^millrace | > \S+$/g, ''))
   else await run('sh', ['-c', localize(command)])
   return ''
 }

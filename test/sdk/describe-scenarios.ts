@@ -44,7 +44,13 @@ export function describeScenarios(...variants: readonly Variant[]): void {
       defer(() => client.call('close'))
       return client
     }
+    const startDriver = (variables: readonly string[]) => {
+      const driver = new Driver(['env', ...variables, ...variant.driverCommand()])
+      defer(() => driver.child.kill('SIGKILL'))
+      return driver
+    }
     return {
+      startDriver,
       name: `scenario-${++scenarioCount}`,
       broker,
       secureBroker,
@@ -52,9 +58,7 @@ export function describeScenarios(...variants: readonly Variant[]): void {
       client: await connect({}),
       connect,
       async connectInNewProcess() {
-        const ownDriver = new Driver(variant.driverCommand())
-        defer(() => ownDriver.child.kill('SIGKILL'))
-        const client = await ownDriver.connect({ urls: [broker.url] })
+        const client = await startDriver([]).connect({ urls: [broker.url] })
         // The first request of a JVM loads its HTTP client, which can take longer than a short lease.
         await client.call('queues.list')
         return client

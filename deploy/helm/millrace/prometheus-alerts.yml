@@ -28,6 +28,21 @@ groups:
         annotations:
           summary: "{{ $value }} brokers of {{ $labels.job }} are missing from the cluster"
           description: "Run `millrace cluster health` to find them. Start each one. If it is running, repair the network to its peer port. If its disk or machine is lost, see docs/operations/cluster-recovery.md#replace-a-disk-or-a-machine."
+      - alert: MillraceConfigDiffers
+        # Only the controller reports it. The window bridges a failover, and the delay outlasts a rolling restart.
+        expr: max by (job, config) (last_over_time(millrace_config_values[2m])) > 1
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "The brokers of {{ $labels.job }} differ in {{ $labels.config }}"
+          description: "A failover can change how the cluster behaves. `millrace cluster health` lists the brokers. Give them all the same value."
+      - alert: MillraceConfigUnchecked
+        expr: max by (job) (last_over_time(millrace_config_unchecked_brokers[2m])) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "The configs of {{ $value }} brokers of {{ $labels.job }} cannot be compared"
+          description: "They do not respond to the controller in time. `millrace cluster health` lists them. Check their load and their peer port."
       - alert: MillraceCertificateExpiring
         expr: millrace_certificate_expiration_timestamp_seconds - time() < 14 * 86400
         for: 1h
@@ -644,29 +659,25 @@ groups:
         annotations:
           summary: "The oldest row of {{ $labels.outbox }} is {{ $value | humanizeDuration }} old"
           description: "`millrace outbox describe {{ $labels.outbox }}` shows why rows were rejected, and what to do. If none were, the relay is behind or has stopped, so read its log."
-  # These metrics come from the --metrics file of millrace backup schedule. Its timestamp is 0 if it knows no backup.
-  # The rules drop the instance label, because a scheduler that has lost the repository's lock keeps its old file.
+  # Every broker reports the backups. One that was cut off can overstate the age, so the rules take the minimum.
   - name: millrace-backup
     rules:
       - alert: MillraceBackupMissing
-        expr: count by (job) (millrace_build_info) unless on () (millrace_backup_last_timestamp_seconds > 0)
+        expr: min by (job) (millrace_backup_age_seconds) == +Inf
         for: 30m
         labels: { severity: critical }
         annotations:
           summary: "No backup of {{ $labels.job }} is known"
-          description: "The cluster was never backed up, or the backup scheduler is not running, cannot read its repository, or is not scraped. Start it with --metrics, or check its log."
+          description: "The cluster has had no complete backup since it was created or restored. Start the backup scheduler, or check its log."
       - alert: MillraceBackupOld
-        # abs keeps a clock that is ahead from hiding the age.
-        expr: |
-          min without (instance) (abs(time() - (millrace_backup_last_timestamp_seconds > 0)))
-            > 2 * max without (instance) (millrace_backup_interval_seconds) + 1800
+        expr: (min by (job) (millrace_backup_age_seconds) < +Inf) > max by (job) (millrace_backup_age_limit_seconds)
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: "The last backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old"
-          description: "A restore would lose the writes of that time. Check the log of the backup scheduler, and the clocks."
+          description: "A restore would lose the writes of that time. Start the backup scheduler, or check its log."
       - alert: MillraceBackupPartial
-        expr: min without (instance) (millrace_backup_partitions_behind) > 0
+        expr: min by (job) (millrace_backup_partitions_behind) > 0
         for: 30m
         labels: { severity: warning }
         annotations:

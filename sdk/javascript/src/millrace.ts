@@ -9,7 +9,12 @@ import { Records } from './services/records.ts'
 import { Schedules } from './services/schedules.ts'
 import { Webhooks } from './services/webhooks.ts'
 import { type ClientRuntime, NODE_RUNTIME } from './transport/node-runtime.ts'
-import { type MillraceOptions, rejectExtraOptions, rejectUnknownOptions } from './transport/options.ts'
+import {
+  type MillraceOptions,
+  rejectExtraOptions,
+  rejectUnknownOptions,
+  withEnvironment,
+} from './transport/options.ts'
 import { inOptionNames } from './transport/spelling.ts'
 import { Transport } from './transport/transport.ts'
 
@@ -51,7 +56,7 @@ export class Millrace<Types extends QueueTypes<Types> = UntypedQueues> {
     if (settings.tls) rejectUnknownOptions(settings.tls, ['ca', 'cert', 'key', 'passphrase', 'servername'])
     // Options after a URL would be taken for the runtime.
     if (!runtime.setTimer) rejectExtraOptions([runtime])
-    const transport = new Transport(settings, runtime, { reword: inOptionNames })
+    const transport = new Transport(withEnvironment(settings), runtime, { reword: inOptionNames })
     this.#transport = transport
     this.limits = new Limits(transport)
     this.counters = new Counters(transport)

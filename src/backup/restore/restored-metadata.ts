@@ -1,6 +1,7 @@
 import { tryOrNull } from '../../base/errors.ts'
 import { parseOption } from '../../base/options.ts'
 import { uuidFromString } from '../../base/uuid.ts'
+import { BACKUPS_ENTRY } from '../../broker/metadata/backups-entry.ts'
 import { LINEAGE } from '../../broker/metadata/cluster-lineage.ts'
 import { ERASURES } from '../../broker/metadata/erasure-entry.ts'
 import { METADATA_TOPIC } from '../../broker/metadata/internal-topics.ts'
@@ -108,6 +109,8 @@ function adaptToNewCluster(event: MetadataEvent, replica: ReplicaId): MetadataEv
       // A session may have ended after the backup.
       if (resource === 'access' && name.startsWith('session:')) return null
       if (resource === 'cluster' && name === WRITE_FENCE_ENTRY) return null
+      // The old cluster's repositories receive none of the new cluster's writes.
+      if (resource === 'cluster' && name === BACKUPS_ENTRY) return null
       if (resource === 'link')
         return { ...event, configs: event.configs.map(([key, json]) => [key, pauseLink(json)]) }
       if (resource !== 'broker') return event

@@ -4,13 +4,18 @@ import type { ClusterAccess } from '../../kafka-client/connection/sasl-client.ts
 import type { Authenticator, Authorizer } from '../../model/security/access-control.ts'
 import { AclAuthorizer, parseSuperUsers } from '../../security/acl/acl-authorizer.ts'
 import { AclStore } from '../../security/acl/acl-store.ts'
+import { PRESET_NAMES } from '../../security/acl/presets.ts'
 import { ApiKeys } from '../../security/api-keys/api-keys.ts'
 import { AccessCounters } from '../../security/audit/access-counters.ts'
 import { AuditLog, type AuditWriter } from '../../security/audit/audit-log.ts'
 import { AuditedAuthorizer } from '../../security/audit/audited-authorizer.ts'
 import type { JwtValidator } from '../../security/jwt/jwt-validator.ts'
 import { DelegationTokens } from '../../security/tokens/delegation-tokens.ts'
-import { ensureBootstrapUsers, parseBootstrapUsers } from '../../security/users/bootstrap-users.ts'
+import {
+  ensureBootstrapUsers,
+  parseBootstrapPresets,
+  parseBootstrapUsers,
+} from '../../security/users/bootstrap-users.ts'
 import { applyConfiguredUsers } from '../../security/users/configured-users.ts'
 import { parseJaasUsers } from '../../security/users/jaas-users.ts'
 import { PasswordHasher } from '../../security/users/password-hasher.ts'
@@ -186,15 +191,20 @@ async function createBootstrapUsers(
   { accounts, tables }: BrokerSecurity,
 ): Promise<void> {
   const text = options.get('security.bootstrap.users')
-  if (text === null) return
-  const users = parseBootstrapUsers(text)
+  const users = text === null ? [] : parseBootstrapUsers(text)
   if (users === null)
     throw new OptionsError([
       'security.bootstrap.users is malformed: use the value that `millrace security init` generates',
     ])
+  const acls = parseBootstrapPresets(options.get('security.bootstrap.presets'), users)
+  if (acls === null)
+    throw new OptionsError([
+      `security.bootstrap.presets is malformed: each item must be USER:PRESET, with a user of security.bootstrap.users and one of ${PRESET_NAMES.join(', ')}`,
+    ])
+  if (users.length === 0) return
   for (;;) {
     const nonce = environment.randomBytes(BARRIER_NONCE_BYTES).toString('hex')
-    const error = await ensureBootstrapUsers(users, accounts, tables, nonce)
+    const error = await ensureBootstrapUsers(users, accounts, tables, nonce, acls)
     if (error === null) return
     logger.warn('failed to store the users from security.bootstrap.users; will retry', { reason: error })
     await sleep(environment, RETRY_MS)

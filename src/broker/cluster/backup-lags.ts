@@ -1,3 +1,4 @@
+import { setNewest } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { type Stopwatch, startStopwatch } from '../../base/stopwatch.ts'
 import type { BackupReport, RepositoryLag } from '../../model/broker/cluster-snapshot.ts'
@@ -24,7 +25,7 @@ export class BackupLags {
   }
 
   /** A partial backup, or a snapshot that this broker has missed, leaves the earlier backup as the bound. */
-  onBackup({ repository, snapshotId }: BackupReport): void {
+  onBackup({ repository, snapshotId }: Pick<BackupReport, 'repository' | 'snapshotId'>): void {
     const age = this.#snapshots.get(snapshotId ?? '') ?? this.#repositories.get(repository) ?? null
     setNewest(this.#repositories, repository, age, REPOSITORIES_MAX)
   }
@@ -34,10 +35,4 @@ export class BackupLags {
       .sort()
       .map((repository) => ({ repository, lagMs: this.#repositories.get(repository)?.() ?? null }))
   }
-}
-
-function setNewest<Value>(map: Map<string, Value>, key: string, value: Value, sizeMax: number): void {
-  map.delete(key)
-  map.set(key, value)
-  if (map.size > sizeMax) map.delete(map.keys().next().value!)
 }

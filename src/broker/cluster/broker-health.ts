@@ -1,7 +1,9 @@
 import { filterInBackground, scanInBackground } from '../../base/background-scan.ts'
 import { isSameSet, sumBy } from '../../base/collections.ts'
+import { calendarMs } from '../../base/environment.ts'
 import { anyValue, printablePeerMessage } from '../../base/peer-schemas.ts'
-import type { HealthProblem, HealthReport } from '../../model/broker/health-report.ts'
+import { type BackupStatus, mainBackup } from '../../model/broker/backup-status.ts'
+import type { HealthProblem, HealthReport, HealthWarning } from '../../model/broker/health-report.ts'
 import { onePerHost } from '../../model/broker/host.ts'
 import { type OutboxJson, outboxJson } from '../../model/broker/outbox-health.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
@@ -18,7 +20,9 @@ import { tryRequest } from '../peers/peer-network.ts'
 import type { ClusterClock } from './cluster-clock.ts'
 import type { ClusterContext } from './cluster-context.ts'
 import type { ClusterMember } from './cluster-member.ts'
+import { type ConfigComparison, serveConfigComparison } from './config-comparison.ts'
 import { HangingTransactions, type TransactionTracker } from './hanging-transactions.ts'
+import { brokerWarnings, clusterWarnings, configWarnings, listing } from './health-warnings.ts'
 import { type AddressClaimReceiver, describeAddressConflict } from './membership/peer-address-conflicts.ts'
 import { countUnreadyReplicas, isCorrupt, laggingReplicas, missingReplicas } from './replica-health.ts'
 
@@ -26,8 +30,8 @@ import { countUnreadyReplicas, isCorrupt, laggingReplicas, missingReplicas } fro
 const REPORT_BYTES_MAX = 32_000
 const jsonBytes = (value: unknown) => Buffer.byteLength(JSON.stringify(value))
 
-/** The maximum number of items listed in one health message. */
-const LISTED_MAX = 5
+/** A majority of this many replicas survives the loss of one. */
+const REPLICAS_MIN = 3
 const UNREADY_REQUEST = 'unready-replicas'
 const UNREADY_REQUEST_MS_MAX = 500
 
@@ -44,6 +48,9 @@ interface BrokerHealthDependencies extends Omit<ClusterContext, 'peers' | 'logge
   readonly archive: { readonly loaded: { readonly problem: string | null } | null }
   readonly security: { readonly logins: { readonly recentFailureCount: number } }
   readonly secretsKey: { readonly problem: string | null }
+  readonly backups: () => readonly BackupStatus[]
+  readonly tlsByListener: ReadonlyMap<string, { readonly certificateExpiresMs: number | null }>
+  readonly httpServer: { readonly metrics: { readonly unscrapedMs: number } } | null
 }
 
 /**
@@ -54,12 +61,14 @@ interface BrokerHealthDependencies extends Omit<ClusterContext, 'peers' | 'logge
 export class BrokerHealth {
   readonly #dependencies: BrokerHealthDependencies
   readonly #hanging: HangingTransactions
+  readonly #compareConfigs: () => Promise<ConfigComparison>
 
   constructor(dependencies: BrokerHealthDependencies) {
     this.#dependencies = dependencies
     this.#hanging = new HangingTransactions({ ...dependencies, peers: dependencies.member?.peers ?? null })
-    const { member, registry, metadata } = dependencies
-    member?.peers.serve(UNREADY_REQUEST, anyValue, async () => countUnreadyReplicas(registry, metadata.image))
+    const { member, metadata, options } = dependencies
+    this.#compareConfigs = serveConfigComparison(options, metadata, member?.peers ?? null)
+    member?.peers.serve(UNREADY_REQUEST, anyValue, async () => this.#countOwnUnready())
   }
 
   /**
@@ -67,7 +76,7 @@ export class BrokerHealth {
    * host, because they restart together and share one probe. A broker that does not respond counts as one replica.
    */
   async countUnready(): Promise<number> {
-    const { registry, metadata, member } = this.#dependencies
+    const { metadata, member } = this.#dependencies
     const { brokers, nodeId } = metadata.image
     const isSibling = (id: number): boolean =>
       id !== nodeId &&
@@ -79,17 +88,40 @@ export class BrokerHealth {
         .map((id) => member && tryRequest(member.peers, id, UNREADY_REQUEST, null, UNREADY_REQUEST_MS_MAX)),
     )
     const siblingCount = sumBy(counts, (count) => (typeof count === 'number' ? count : 1))
-    return countUnreadyReplicas(registry, metadata.image) + siblingCount
+    return this.#countOwnUnready() + siblingCount
   }
 
-  /** Runs all health checks. Takes up to a second if a replica is behind. */
+  /**
+   * Without a direct connection to each running broker, at least the metadata replica is not ready. It can catch up
+   * through a relay, but a rolling restart may stop that relay next.
+   */
+  #countOwnUnready(): number {
+    const { registry, metadata } = this.#dependencies
+    const count = countUnreadyReplicas(registry, metadata.image)
+    return this.#disconnectedBrokers().length > 0 ? Math.max(1, count) : count
+  }
+
+  get #isController(): boolean {
+    return this.#dependencies.registry.privatePartition(METADATA_TOPIC)!.replica.isReadyLeader
+  }
+
+  /** Compares the configs of all brokers. Resolves to null unless this broker is the controller, so that only one does. */
+  async compareConfigs(): Promise<ConfigComparison | null> {
+    return this.#isController ? this.#compareConfigs() : null
+  }
+
+  /** Runs all health checks. Takes up to a second if a replica is behind or a broker does not respond. */
   async report(isOutboxVisible: (id: string) => boolean): Promise<HealthReport> {
     const { registry, metadata, environment, claims, clock } = this.#dependencies
     const hanging = await this.#hanging.find()
-    const lagging = await laggingReplicas(registry, environment)
+    const [lagging, configs] = await Promise.all([
+      laggingReplicas(registry, environment),
+      this.compareConfigs(),
+    ])
     const missing = await missingReplicas(registry, metadata.image, environment)
     const corrupt = (await filterInBackground(environment, registry.partitions(), isCorrupt)).map(nameOf)
-    const isController = registry.privatePartition(METADATA_TOPIC)!.replica.isReadyLeader
+    // A broker that has just become the controller has not compared the configs.
+    const isController = configs !== null && this.#isController
     const conflict = claims?.conflict ?? null
     const behind = lagging.map(nameOf)
     const fence = isController ? writeFenceOf(metadata.image) : null
@@ -123,12 +155,48 @@ export class BrokerHealth {
       ...problemIfAny('address-conflict', conflict && describeAddressConflict(conflict)),
       ...(isController ? [...(await this.#placementProblems()), ...this.#quorumProblems()] : []),
     ]
-    return {
+    const backup = mainBackup(this.#dependencies.backups())
+    const report = {
       isController,
       problems,
+      brokerWarnings: this.#brokerWarnings(),
+      clusterWarnings: isController
+        ? [...configWarnings(configs), ...(await this.#clusterWarnings(backup))]
+        : [],
+      backup,
       failedLoginCount: this.#dependencies.security.logins.recentFailureCount,
-      outboxes: await this.#outboxes(isOutboxVisible, REPORT_BYTES_MAX - jsonBytes(problems)),
     }
+    return {
+      ...report,
+      outboxes: await this.#outboxes(isOutboxVisible, REPORT_BYTES_MAX - jsonBytes(report)),
+    }
+  }
+
+  #brokerWarnings(): HealthWarning[] {
+    const { options, metadata, environment, tlsByListener, httpServer } = this.#dependencies
+    return brokerWarnings({
+      options,
+      dynamicConfigs: metadata.image.dynamicConfigs,
+      certificates: [...tlsByListener].flatMap(([listener, { certificateExpiresMs: expiresMs }]) =>
+        expiresMs === null ? [] : { listener, remainingMs: expiresMs - calendarMs(environment) },
+      ),
+      unscrapedMs: httpServer?.metrics.unscrapedMs ?? null,
+    })
+  }
+
+  async #clusterWarnings(backup: BackupStatus | null): Promise<HealthWarning[]> {
+    const { options, metadata, environment } = this.#dependencies
+    const hostCount = placeableHostCount(metadata.image)
+    const possibleCount = Math.min(REPLICAS_MIN, hostCount)
+    const thin = await filterInBackground(
+      environment,
+      metadata.image.topics.values(),
+      (topic) =>
+        targetReplicationFactor(topic, options, hostCount) < possibleCount &&
+        topic.partitions.some(({ replicas }) => replicas.length < possibleCount),
+    )
+    const brokers = [...metadata.image.brokers.values()]
+    return clusterWarnings({ options, backup, brokers, thinTopics: thin.map(({ name }) => name) })
   }
 
   /** Returns as many outboxes as fit into `freeBytes`, starting with those that have warnings. */
@@ -256,7 +324,5 @@ function problemIfAny(kind: string, message: string | null): HealthProblem[] {
 }
 
 function problemListing(kind: string, label: string, items: readonly string[]): HealthProblem[] {
-  if (items.length === 0) return []
-  const more = items.length > LISTED_MAX ? `, and ${items.length - LISTED_MAX} more` : ''
-  return [{ kind, message: `${label}: ${items.slice(0, LISTED_MAX).join(', ')}${more}` }]
+  return problemIfAny(kind, listing(label, items))
 }

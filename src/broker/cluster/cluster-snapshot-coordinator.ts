@@ -13,6 +13,7 @@ import {
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { sleep } from '../../base/timing.ts'
 import { type Uuid, uuidToString } from '../../base/uuid.ts'
+import type { BackupStatus } from '../../model/broker/backup-status.ts'
 import {
   type BackupReport,
   CHECKSUM_FAILURES,
@@ -25,6 +26,9 @@ import {
   type SnapshotRejection,
 } from '../../model/broker/cluster-snapshot.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
+import { BACKUPS, BACKUPS_ENTRY, backupStatuses, withBackupReport } from '../metadata/backups-entry.ts'
+import { InvalidEntryError } from '../metadata/cluster-entry.ts'
+import { EntryWriteError, updateEntry } from '../metadata/cluster-entry-writes.ts'
 import { isReservedTopic, METADATA_TOPIC, METADATA_TOPIC_ID } from '../metadata/internal-topics.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
 import { writeFenceOf } from '../metadata/write-fence.ts'
@@ -186,15 +190,37 @@ export class ClusterSnapshotCoordinator {
     await this.#runStep(brokers, { snapshotId: id, step: isHeld ? 'hold' : 'release' })
   }
 
-  /** Passes the notice of a committed backup to every reachable broker. */
-  async reportBackup(report: BackupReport): Promise<void> {
-    const { brokers, nodeId } = this.#options.metadata.image
+  /** The state of each backup repository, sorted by name. */
+  get backups(): BackupStatus[] {
+    const { metadata, environment } = this.#options
+    return backupStatuses(metadata.image, this.lags.list(), environment.wallMs())
+  }
+
+  /**
+   * Passes the notice of a committed backup to every reachable broker, and stores it in the cluster metadata. Resolves
+   * to null, or to the reason why it was not stored.
+   */
+  async reportBackup(report: BackupReport): Promise<string | null> {
+    const { metadata, environment } = this.#options
+    const { brokers, nodeId, clusterId } = metadata.image
+    // A restored cluster can take over the address of the one that the backup has read.
+    if (report.clusterId !== clusterId) return `the backup is not of this cluster, whose ID is ${clusterId}`
     const peers = this.#peers
-    this.lags.onBackup(report)
+    const notice = { repository: report.repository, snapshotId: report.snapshotId }
+    this.lags.onBackup(notice)
     const others = [...brokers.keys()].filter((broker) => broker !== nodeId)
     await Promise.all(
-      others.map((broker) => peers && tryRequest(peers, broker, BACKUP_REPORT_REQUEST, report, STEP_MS_MAX)),
+      others.map((broker) => peers && tryRequest(peers, broker, BACKUP_REPORT_REQUEST, notice, STEP_MS_MAX)),
     )
+    try {
+      await updateEntry(BACKUPS, metadata, BACKUPS_ENTRY, (stored) =>
+        withBackupReport(stored, report, environment.wallMs()),
+      )
+      return null
+    } catch (error) {
+      if (error instanceof EntryWriteError || error instanceof InvalidEntryError) return error.message
+      throw error
+    }
   }
 
   /** Takes a cluster snapshot, which delays producer acknowledgements by a few milliseconds. */

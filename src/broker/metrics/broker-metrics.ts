@@ -23,9 +23,16 @@ export class BrokerMetrics {
   /** The preparations in progress. A hung one is not repeated, because each call can occupy an I/O thread. */
   readonly #preparing = new Map<MetricSource, Promise<void>>()
   readonly #environment: Environment
+  #scrapedMs: number
 
   constructor(environment: Environment) {
     this.#environment = environment
+    this.#scrapedMs = environment.monotonicMs()
+  }
+
+  /** The time since the last scrape, or since the start if there was none. */
+  get unscrapedMs(): number {
+    return this.#environment.monotonicMs() - this.#scrapedMs
   }
 
   add(...sources: readonly (MetricSource | MetricFamily[])[]): void {
@@ -39,6 +46,7 @@ export class BrokerMetrics {
 
   /** Collects all metrics in the Prometheus text format. Concurrent callers share one result. */
   scrape(): Promise<ScrapeResponse> {
+    this.#scrapedMs = this.#environment.monotonicMs()
     this.#pendingScrape ??= this.#scrape().finally(() => {
       this.#pendingScrape = null
     })

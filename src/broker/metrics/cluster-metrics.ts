@@ -1,10 +1,12 @@
+import { type BackupStatus, backupAgeMsMax, mainBackup } from '../../model/broker/backup-status.ts'
 import type { BackupLags } from '../cluster/backup-lags.ts'
 import type { ClusterClock } from '../cluster/cluster-clock.ts'
+import type { ConfigComparison } from '../cluster/config-comparison.ts'
 import type { MetadataImage } from '../metadata/metadata-image.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import type { MetricFamily } from './metric-family.ts'
-import { counter, gauge, gaugeBy } from './metric-family.ts'
+import type { MetricFamily, MetricSource } from './metric-family.ts'
+import { counter, gauge, gaugeBy, metricsPer } from './metric-family.ts'
 
 /**
  * Returns the replication and leader election metrics. `assignedCount` returns how many replicas the metadata
@@ -61,7 +63,56 @@ export function downBrokersMetric(image: MetadataImage): MetricFamily {
   )
 }
 
-/** Returns the metric of the repositories that `backup schedule` has reported. */
+/** Returns the metrics of the configs that differ. `compare` resolves to null on all brokers but the controller. */
+export function configMetrics(compare: () => Promise<ConfigComparison | null>): MetricSource {
+  let last: ConfigComparison | null = null
+  return {
+    async prepare() {
+      last = await compare()
+    },
+    families: [
+      gaugeBy(
+        ['config'],
+        'millrace_config_values',
+        'Number of different values that the running brokers have for a config that must be the same on all. Only the controller reports it, and only if it is above 1.',
+        () => last?.differences.map(({ name, groups }) => [name, groups.length] as const) ?? [],
+      ),
+      gaugeBy(
+        [],
+        'millrace_config_unchecked_brokers',
+        'Number of running brokers whose configs could not be compared. Only the controller reports it.',
+        () => (last === null ? [] : [[last.uncheckedIds.length]]),
+      ),
+    ],
+  }
+}
+
+/** Returns the metrics of the backup that `millrace cluster health` shows. */
+export function backupMetrics(backups: () => readonly BackupStatus[]): MetricFamily[] {
+  const ifBackedUp = metricsPer<BackupStatus>([], () => {
+    const backup = mainBackup(backups())
+    return backup === null ? [] : [[backup]]
+  })
+  return [
+    gauge(
+      'millrace_backup_age_seconds',
+      'Age of the last complete backup, in seconds. +Inf if none is known.',
+      () => (mainBackup(backups())?.ageMs ?? Number.POSITIVE_INFINITY) / 1000,
+    ),
+    ifBackedUp.gauge(
+      'millrace_backup_age_limit_seconds',
+      'Age above which the last backup counts as old: twice the interval of the schedule, or 2 days without one, plus 30 minutes.',
+      (backup) => backupAgeMsMax(backup) / 1000,
+    ),
+    ifBackedUp.gauge(
+      'millrace_backup_partitions_behind',
+      'Number of partitions that are out of date in the last backup, because they were offline or unreadable.',
+      ({ behindCount }) => behindCount,
+    ),
+  ]
+}
+
+/** Returns the metric of the repositories that were reported since this broker started. */
 export function backupLagMetric(lags: BackupLags): MetricFamily {
   return gaugeBy(
     ['repository'],

@@ -35,7 +35,7 @@ export function processMetrics(loopDelay: EventLoopDelayMonitor): MetricSource {
       ...cpuFamilies(),
       ...memoryFamilies(),
       gauge('process_open_fds', 'Number of open file descriptors.', () => openFiles),
-      gauge('process_max_fds', 'Maximum number of open file descriptors.', openFilesMax),
+      gauge('process_max_fds', 'Maximum number of open file descriptors.', () => openFilesMax()),
       gauge(
         'process_start_time_seconds',
         'Start time of the process, in seconds since the Unix epoch.',

@@ -16,12 +16,12 @@ let budget: DescriptorBudget | null = null
 let getdtablesize: (() => number) | null = null
 
 /**
- * Returns this process's limit on open files and sockets, or Infinity if the operating system does not report
+ * Returns a process's limit on open files and sockets, or Infinity if the operating system does not report
  * it.
  */
-export function openFilesMax(): number {
+export function openFilesMax(processId: number | 'self' = 'self'): number {
   try {
-    const limit = /^Max open files\s+(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))?.[1]
+    const limit = /^Max open files\s+(\d+)/m.exec(readFileSync(`/proc/${processId}/limits`, 'latin1'))?.[1]
     return limit === undefined ? Number.POSITIVE_INFINITY : Number(limit)
   } catch {
     getdtablesize ??= tryOrNull(bindGetdtablesize)

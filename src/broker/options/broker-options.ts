@@ -106,6 +106,11 @@ export class BrokerOptions {
     return null
   }
 
+  /** The text of each option that is set, by name. It includes `listener.name.*` overrides and secrets. */
+  get configured(): ReadonlyMap<string, string> {
+    return this.#texts
+  }
+
   get nodeId(): number {
     const brokerId = this.get('broker.id')
     return this.#texts.has('node.id') || brokerId < 0 ? this.get('node.id') : brokerId

@@ -3,7 +3,8 @@ import { NO_LISTENER, validateHostAndPort } from './host-and-port.ts'
 
 function listenerAddress(doc: string) {
   const check = (text: string) => (text === NO_LISTENER ? null : validateHostAndPort(text))
-  return string(null, doc, { isMillraceOnly: true, check })
+  const sharedPart = (text: string) => (text === NO_LISTENER ? null : 'set')
+  return string(null, doc, { isMillraceOnly: true, check, scope: 'broker', sharedPart })
 }
 
 function validateOrigins(text: string): string | null {
@@ -45,12 +46,12 @@ export const gatewayOptions = {
     'http.advertised.url': string(
       null,
       "The URL at which the SDKs reach this broker's own HTTP listener, such as https://broker-1.example.com:9644. Port 0 stands for the bound port. Default: the address of http.listener. If that binds all interfaces or the same host as the first Kafka listener, the host is the one which that listener advertises.",
-      { check: validateBaseUrl },
+      { check: validateBaseUrl, scope: 'broker' },
     ),
     'http.max.connections': int(
       '16384',
       'Maximum number of HTTP connections, not counting those that have yet to authenticate. At the limit, the broker closes a connection of the user who has the most, preferably the longest-idle one. If that user is the one who connects and has no idle connection, the new connection is rejected.',
-      { min: 1 },
+      { min: 1, scope: 'broker' },
     ),
     'http.max.waiting.requests': int(
       '2048',
@@ -75,7 +76,7 @@ export const gatewayOptions = {
     'endpoint.request.memory.max.bytes': int(
       '67108864',
       'Maximum memory for requests in progress and unsent responses on each of the HTTP, Redis and gRPC listeners, in bytes. One user can use half of it, and can always use 1/32 of it. At least 4 times http.request.max.bytes is used.',
-      { min: 1_048_576 },
+      { min: 1_048_576, scope: 'broker' },
     ),
     'http.request.max.bytes': int('1048576', 'Maximum size of an HTTP request body, in bytes.', { min: 0 }),
     'http.idempotency.keys.max': int(
@@ -91,6 +92,7 @@ export const gatewayOptions = {
     'http.allowed.hosts': list(
       null,
       "Host names that clients may use to reach an HTTP listener that has neither TLS nor authentication (DNS rebinding protection). IP addresses, localhost and the host names of this broker's listeners and advertised listeners are always allowed. *.example.com matches subdomains, and * disables the check.",
+      { scope: 'broker' },
     ),
     'http.public.origins': list(
       null,
@@ -132,7 +134,7 @@ export const gatewayOptions = {
   'rls.max.connections': int(
     '10000',
     'Maximum number of gRPC connections, not counting those that have yet to authenticate. At the limit, the broker closes a connection of the user who has the most, or rejects the new connection if it belongs to that user.',
-    { min: 1, isMillraceOnly: true },
+    { min: 1, isMillraceOnly: true, scope: 'broker' },
   ),
   'webhook.portal.listener': listenerAddress(
     'HOST:PORT of the listener that serves only the webhook portal, where your customers manage their endpoints. Every API request needs the token of a portal link. Port 0 picks a free port, and :PORT binds all interfaces. When unset or none, the listener is disabled.',
@@ -166,7 +168,7 @@ export const gatewayOptions = {
   'webhook.portal.max.connections': int(
     '2048',
     'Maximum number of authenticated connections to the webhook portal, and separately of those that have yet to authenticate. Each is at most a quarter of the file descriptors that are available at startup. At the limit, the broker closes a connection of the tenant or address that has the most.',
-    { min: 1, isMillraceOnly: true },
+    { min: 1, isMillraceOnly: true, scope: 'broker' },
   ),
   'resp.listener': listenerAddress(
     'HOST:PORT of the listener for Redis clients (RESP). Port 0 picks a free port, and :PORT binds all interfaces. When unset or none, the listener is disabled.',
@@ -174,6 +176,6 @@ export const gatewayOptions = {
   'resp.max.connections': int(
     '10000',
     'Maximum number of Redis connections, not counting those that have yet to authenticate. At the limit, the broker closes a connection of the user who has the most, or rejects the new connection if it belongs to that user.',
-    { min: 1, isMillraceOnly: true },
+    { min: 1, isMillraceOnly: true, scope: 'broker' },
   ),
 }

@@ -31,15 +31,16 @@ export const generalOptions = {
     'broker.host.id': string(
       null,
       'Identifies the machine of this broker, if other brokers share it. Automatic placement puts at most one replica of a partition, and one metadata voter, on a machine. `millrace start --processes` sets it. If not set, the broker counts as a machine of its own.',
+      { scope: 'broker' },
     ),
     processes: string(
       '1',
       `Number of broker processes that \`millrace start\` runs on this host, from 1 to ${PROCESSES_MAX}. The value auto runs one per core, but at most one per GiB of memory. The processes share the configured addresses and the data directory.`,
-      { check: validateProcessCount },
+      { check: validateProcessCount, scope: 'broker' },
     ),
   }),
-  'broker.id': int('-1', 'An older name for node.id.'),
-  'broker.rack': string(null, 'The rack of this broker, reported to clients.'),
+  'broker.id': int('-1', 'An older name for node.id.', { scope: 'broker' }),
+  'broker.rack': string(null, 'The rack of this broker, reported to clients.', { scope: 'broker' }),
   'default.replication.factor': int(
     '3',
     'Replication factor of topics created without one, capped at the number of hosts (see broker.host.id). Such topics gain replicas when hosts join. If this option is not set, DescribeConfigs returns the capped value.',
@@ -62,6 +63,7 @@ export const generalOptions = {
   'node.id': int('1', 'The ID of this broker, unique in its cluster.', {
     min: 0,
     kafkaDifference: 'Kafka has no default',
+    scope: 'broker',
   }),
   'num.partitions': int('1', 'Number of partitions of topics created without a partition count.', { min: 1 }),
   'process.roles': list('broker,controller', 'Roles of this process: broker, controller or both.', {

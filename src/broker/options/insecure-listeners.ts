@@ -23,18 +23,18 @@ export function warnIfPortalIsUnencrypted(options: BrokerOptions, port: number, 
     )
 }
 
+/** Returns the names of the listeners that other machines can connect to. With one, the production checks apply. */
+export function remoteListeners(options: BrokerOptions): string[] {
+  const others = Object.entries(options.nonKafkaListeners).flatMap(([name, address]) =>
+    address ? { name, ...address } : [],
+  )
+  return [...options.listeners, ...others].filter(({ host }) => !isLoopback(host)).map(({ name }) => name)
+}
+
 /** Returns the names of the listeners that accept remote connections without authentication. */
 export function insecureListeners(options: BrokerOptions): readonly string[] {
-  const nonKafkaListeners = {
-    ...options.nonKafkaListeners,
-    PEER: options.get('peer.secret') === null ? options.peerListener : null,
-  }
-  return [
-    ...options.listeners,
-    ...Object.entries(nonKafkaListeners).map(([name, address]) => ({ name, host: address?.host })),
-  ]
-    .filter(
-      ({ name, host }) => host !== undefined && !isLoopback(host) && !options.requiresAuthentication(name),
-    )
-    .map(({ name }) => name)
+  const hasPeerSecret = options.get('peer.secret') !== null
+  return remoteListeners(options).filter(
+    (name) => !options.requiresAuthentication(name) && !(name === 'PEER' && hasPeerSecret),
+  )
 }

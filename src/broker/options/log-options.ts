@@ -29,6 +29,7 @@ export const logOptions = withTopicDefaults({
       dynamic: true,
       kafkaDifference:
         'when unset, the log cleaner uses 16 MiB, which holds about 600,000 keys; logs with more keys take several passes',
+      scope: 'broker',
     },
   ),
   'log.cleaner.enable': boolean('true', 'Enables the log cleaner, which compacts topics.'),
@@ -52,7 +53,7 @@ export const logOptions = withTopicDefaults({
   'log.cleaner.io.max.bytes.per.second': double(
     '1.7976931348623157E308',
     'Maximum read and write rate of the log cleaner, in bytes per second.',
-    { dynamic: true },
+    { dynamic: true, scope: 'broker' },
   ),
   'log.cleaner.threads': int('1', 'Number of log cleaner threads.', {
     min: 0,
@@ -61,13 +62,14 @@ export const logOptions = withTopicDefaults({
   }),
   'log.dir': list('millrace-data', 'Data directory, used when log.dirs is not set.', {
     kafkaDifference: "Kafka's default is /tmp/kafka-logs",
+    scope: 'broker',
   }),
   'log.dir.failure.timeout.ms': long(
     '30000',
     'Time after which a broker shuts down if it cannot report a failed data directory, in milliseconds.',
     { min: 1, ignoredReason: SINGLE_DATA_DIR },
   ),
-  'log.dirs': list(null, 'The data directory. Exactly one is supported.'),
+  'log.dirs': list(null, 'The data directory. Exactly one is supported.', { scope: 'broker' }),
   'log.flush.interval.ms': long(null, 'Default for the topic config flush.ms.', {
     dynamic: true,
     ignoredReason: USES_DURABILITY,
@@ -92,12 +94,12 @@ export const logOptions = withTopicDefaults({
   'log.free.low.percent': int(
     '10',
     'The broker warns when free disk space falls below this percentage of the file system (capped at 20 GiB). 0 disables the warning.',
-    { min: 0, max: 50, isMillraceOnly: true },
+    { min: 0, max: 50, isMillraceOnly: true, scope: 'broker' },
   ),
   'log.free.critical.percent': int(
     '5',
     'When free disk space falls below this percentage of the file system (capped at 10 GiB), the broker transfers leadership to other replicas or rejects new records. 0 disables this.',
-    { min: 0, max: 50, isMillraceOnly: true },
+    { min: 0, max: 50, isMillraceOnly: true, scope: 'broker' },
   ),
   'log.retention.check.interval.ms': long(
     '300000',
@@ -131,17 +133,17 @@ export const logOptions = withTopicDefaults({
   'erasure.io.max.bytes.per.second': long(
     '52428800',
     'Maximum rate at which a broker reads and writes segments to erase records, in bytes per second.',
-    { min: 1024, dynamic: true, isMillraceOnly: true },
+    { min: 1024, dynamic: true, isMillraceOnly: true, scope: 'broker' },
   ),
   'log.encryption.key.file': password(
     null,
     'Path of the file with the key for encryption at rest: 32 bytes in base64 or hex. To rotate it, put the new key on the first line and keep the old key below it.',
-    { isMillraceOnly: true },
+    { isMillraceOnly: true, scope: 'broker', sharedPart: () => 'set' },
   ),
   'log.encryption.key.command': password(
     null,
     'Shell command that prints the key for encryption at rest, in the format of log.encryption.key.file.',
-    { isMillraceOnly: true },
+    { isMillraceOnly: true, scope: 'broker', sharedPart: () => 'set' },
   ),
   'log.encryption.key.reload.interval.ms': int(
     '300000',
@@ -156,7 +158,7 @@ export const logOptions = withTopicDefaults({
   'log.encryption.io.max.bytes.per.second': long(
     '52428800',
     'Maximum rate at which a broker reads and writes existing segments to encrypt them, in bytes per second.',
-    { min: 4194304, dynamic: true, isMillraceOnly: true },
+    { min: 4194304, dynamic: true, isMillraceOnly: true, scope: 'broker' },
   ),
   'log.scrub.interval.ms': long(
     '604800000',

@@ -1,4 +1,4 @@
-import { boolean, int, list, long, string } from '../../base/options.ts'
+import { boolean, int, list, long, splitList, string } from '../../base/options.ts'
 import {
   ignored,
   MANAGED_INTERNALLY,
@@ -6,6 +6,16 @@ import {
   REQUIRES_RESTART,
   USES_PEER_PROTOCOL,
 } from './ignored-option-reasons.ts'
+
+/** A client finds the other brokers only on the listener with the name of the one that it has connected to. */
+function listenerNames(text: string): string {
+  return String(
+    splitList(text.toUpperCase())
+      .map((listener) => listener.split(':')[0])
+      .sort(),
+  )
+}
+
 import { validateHostCounts } from './validators.ts'
 
 /** The broker options for Kafka listeners, connections and request sizes. */
@@ -13,6 +23,7 @@ export const networkOptions = {
   'advertised.listeners': list(
     null,
     'Addresses advertised to clients, as a list of NAME://host:port. When unset, the broker advertises the address that the client connected to.',
+    { scope: 'broker' },
   ),
   'connections.max.idle.ms': long(
     '600000',
@@ -37,12 +48,12 @@ export const networkOptions = {
   listeners: list(
     'PLAINTEXT://:9092',
     'Addresses that the broker listens on for Kafka clients, as a list of NAME://host:port. An empty host binds all interfaces.',
-    { kafkaDifference: REQUIRES_RESTART },
+    { kafkaDifference: REQUIRES_RESTART, scope: 'broker', sharedPart: listenerNames },
   ),
   'listeners.remote': boolean(
     'false',
     'Allows listeners without authentication (Kafka, HTTP, Redis, gRPC and peer) to bind to addresses other than loopback, as --insecure does. When false, a broker with such a listener does not start.',
-    { isMillraceOnly: true },
+    { isMillraceOnly: true, scope: 'broker' },
   ),
   'security.allow.unsecured': list(
     '',
@@ -59,12 +70,13 @@ export const networkOptions = {
       min: 0,
       dynamic: true,
       kafkaDifference: 'Kafka also supports a per-listener limit on the connection rate',
+      scope: 'broker',
     },
   ),
   'max.connections': int(
     '2147483647',
     "Maximum number of open connections; further connections are closed immediately. The process's open file limit can lower this.",
-    { min: 0, dynamic: true },
+    { min: 0, dynamic: true, scope: 'broker' },
   ),
   'max.connections.per.ip': int('2147483647', 'Maximum number of open connections from one IP address.', {
     min: 0,
@@ -88,12 +100,12 @@ export const networkOptions = {
   'queued.max.request.bytes': long(
     '-1',
     'Memory limit for requests being read or processed, in bytes. At the limit, the broker stops reading from sockets. -1 means 256 MiB. One request of the maximum size always fits.',
-    { kafkaDifference: 'in Kafka, -1 means no limit' },
+    { kafkaDifference: 'in Kafka, -1 means no limit', scope: 'broker' },
   ),
   'queued.max.response.bytes': long(
     '536870912',
     'Memory limit for responses that clients have not read yet, in bytes, excluding record data. Above the limit, the broker closes the connections that hold the most.',
-    { min: 1048576, isMillraceOnly: true },
+    { min: 1048576, isMillraceOnly: true, scope: 'broker' },
   ),
   'queued.max.requests': int(
     '500',
@@ -103,7 +115,7 @@ export const networkOptions = {
   'queued.max.waiting.request.bytes': long(
     '67108864',
     'Memory limit for waiting requests, such as long-polling fetches, in bytes. Above the limit, a large fetch returns immediately with the available records.',
-    { min: 0, isMillraceOnly: true },
+    { min: 0, isMillraceOnly: true, scope: 'broker' },
   ),
   ...ignored(MANAGED_INTERNALLY, {
     'request.timeout.ms': int('30000', 'Timeout for requests to other brokers, in milliseconds.'),
@@ -122,6 +134,7 @@ export const networkOptions = {
     {
       kafkaDifference: 'when unset, the TCP listen backlog is 511',
       min: 1,
+      scope: 'broker',
     },
   ),
   'socket.receive.buffer.bytes': int(
@@ -140,6 +153,7 @@ export const networkOptions = {
     {
       kafkaDifference:
         'when unset, the send buffer is 256 KiB; the config applies only to plaintext sockets on Linux',
+      scope: 'broker',
     },
   ),
 }

@@ -10,20 +10,22 @@ export const peerOptions = millraceOnly({
   'peer.listener': string(
     null,
     'HOST:PORT that this broker listens on for other brokers (Raft traffic). Port 0 picks a free port, and :PORT binds all interfaces. When unset or none, the broker runs standalone.',
-    { check: (text) => (text === NO_LISTENER ? null : validateHostAndPort(text)) },
+    { check: (text) => (text === NO_LISTENER ? null : validateHostAndPort(text)), scope: 'broker' },
   ),
   'peer.advertised.listener': string(
     null,
     'HOST:PORT advertised to other brokers, if it differs from peer.listener.',
-    { check: validateHostAndPort },
+    { check: validateHostAndPort, scope: 'broker' },
   ),
   'peer.join': list(
     null,
     'The peer.listener addresses (HOST:PORT) of one or more brokers in an existing cluster. A broker with an empty data directory joins that cluster. A member uses the addresses to find brokers whose addresses have changed.',
+    { scope: 'broker' },
   ),
   'peer.initial.brokers': list(
     null,
     'The peer.listener addresses (HOST:PORT) of all brokers of a new cluster. Use the same list on each broker. The first broker in the list creates the cluster once all are reachable, unless one of them is already in a cluster. After a broker has joined, it uses the list only to find brokers whose addresses have changed.',
+    { scope: 'broker' },
   ),
   // Any interval in this range is at most half of any timeout, so brokers can disagree during a rolling restart.
   'raft.heartbeat.interval.ms': int(
@@ -59,5 +61,6 @@ export const peerOptions = millraceOnly({
   'peer.secret': password(
     null,
     'A long random secret that all brokers of a cluster share to authenticate each other. It does not encrypt traffic.',
+    { scope: 'broker' },
   ),
 })

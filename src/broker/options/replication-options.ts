@@ -12,12 +12,12 @@ export const replicationOptions = {
   'follower.replication.throttled.rate': long(
     UNLIMITED,
     'Maximum rate at which this broker receives data for out-of-sync replicas listed in follower.replication.throttled.replicas, in bytes per second.',
-    { min: 0, dynamic: true },
+    { min: 0, dynamic: true, scope: 'broker' },
   ),
   'leader.replication.throttled.rate': long(
     UNLIMITED,
     'Maximum rate at which this broker sends data to out-of-sync followers of partitions listed in leader.replication.throttled.replicas, in bytes per second.',
-    { min: 0, dynamic: true },
+    { min: 0, dynamic: true, scope: 'broker' },
   ),
   'replica.alter.log.dirs.io.max.bytes.per.second': long(
     UNLIMITED,
@@ -27,12 +27,12 @@ export const replicationOptions = {
   'replica.copy.bytes.per.second': long(
     '41943040',
     'Total rate at which out-of-sync followers catch up from this broker after a reassignment or an outage, in bytes per second, on top of new writes. Applies when no Kafka replication throttle is set. In-sync followers are never throttled.',
-    { min: 1, isMillraceOnly: true, dynamic: true },
+    { min: 1, isMillraceOnly: true, dynamic: true, scope: 'broker' },
   ),
   'replica.copy.partitions.max': int(
     '8',
     'Maximum number of partitions that a broker replicates to out-of-sync followers at the same time. Other partitions wait.',
-    { min: 1, isMillraceOnly: true, dynamic: true },
+    { min: 1, isMillraceOnly: true, dynamic: true, scope: 'broker' },
   ),
   'maintenance.brokers': list(
     '',

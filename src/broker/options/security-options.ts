@@ -1,4 +1,5 @@
 import { boolean, className, double, int, list, long, password, short, string } from '../../base/options.ts'
+import { parseJaasOptions } from '../../model/security/jaas-options.ts'
 import {
   ignored,
   NO_JVM,
@@ -8,6 +9,13 @@ import {
   USES_PEER_PROTOCOL,
 } from './ignored-option-reasons.ts'
 import { validateJwksUrl } from './validators.ts'
+
+/** In Kafka, `username` and `password` are the login of one broker. Millrace does not read them. */
+function jaasOptionsForClients(text: string): string {
+  return JSON.stringify(
+    [...parseJaasOptions(text)].filter(([name]) => name !== 'username' && name !== 'password').sort(),
+  )
+}
 
 /** The broker options for authentication, encryption and authorization. */
 export const securityOptions = {
@@ -61,12 +69,17 @@ export const securityOptions = {
   'secrets.key.file': string(
     null,
     'Path of the key file that encrypts stored secrets, such as the credentials of webhooks. All brokers need the same file, and backups do not contain it. When unset, the broker uses secrets.key in its data directory. A missing file is copied from another broker, or created if no broker has one.',
-    { isMillraceOnly: true },
+    { isMillraceOnly: true, scope: 'broker' },
+  ),
+  'security.bootstrap.presets': list(
+    '',
+    'Permission presets of the initial users, as USER:PRESET items such as backup:backup. They are granted only when security.bootstrap.users creates those users.',
+    { isMillraceOnly: true, scope: 'broker' },
   ),
   'security.bootstrap.users': password(
     null,
     'Initial users, created once when a cluster starts without any. A semicolon-separated list of NAME=MECHANISM:KEYS that contains SCRAM keys, not passwords. `millrace security init` generates it.',
-    { isMillraceOnly: true },
+    { isMillraceOnly: true, scope: 'broker' },
   ),
   'security.inter.broker.protocol': string('PLAINTEXT', 'Security protocol between brokers.', {
     oneOf: ['PLAINTEXT'],
@@ -83,6 +96,7 @@ export const securityOptions = {
   'sasl.jaas.config': password(null, 'JAAS configuration of SASL.', {
     kafkaDifference:
       'only users (`user_NAME="PASSWORD"`) and the options for unsecured OAUTHBEARER tokens are read',
+    sharedPart: jaasOptionsForClients,
   }),
   ...ignored('Kerberos is not supported', {
     'sasl.kerberos.kinit.cmd': string('/usr/bin/kinit', 'Path of the Kerberos kinit command.', {
@@ -286,17 +300,21 @@ export const securityOptions = {
     dynamic: true,
     ignoredReason: NO_JVM,
   }),
-  'ssl.key.password': password(null, 'Password of the TLS private key.', { dynamic: true }),
+  'ssl.key.password': password(null, 'Password of the TLS private key.', { dynamic: true, scope: 'broker' }),
   'ssl.keymanager.algorithm': string('SunX509', 'Algorithm of the Java TLS key manager.', {
     dynamic: true,
     ignoredReason: NO_JVM,
   }),
   'ssl.keystore.certificate.chain': password(null, "The broker's TLS certificate chain, in PEM format.", {
     dynamic: true,
+    scope: 'broker',
   }),
-  'ssl.keystore.key': password(null, "The broker's TLS private key, in PEM format.", { dynamic: true }),
-  'ssl.keystore.location': string(null, 'Path of the key store.', { dynamic: true }),
-  'ssl.keystore.password': password(null, 'Password of the key store.', { dynamic: true }),
+  'ssl.keystore.key': password(null, "The broker's TLS private key, in PEM format.", {
+    dynamic: true,
+    scope: 'broker',
+  }),
+  'ssl.keystore.location': string(null, 'Path of the key store.', { dynamic: true, scope: 'broker' }),
+  'ssl.keystore.password': password(null, 'Password of the key store.', { dynamic: true, scope: 'broker' }),
   'ssl.keystore.type': string('JKS', 'Format of the key store.', {
     dynamic: true,
     ignoredReason: STORE_FORMAT_DETECTED,
@@ -320,8 +338,9 @@ export const securityOptions = {
   }),
   'ssl.truststore.certificates': password(null, 'Trusted certificates in PEM.', {
     dynamic: true,
+    scope: 'broker',
   }),
-  'ssl.truststore.location': string(null, 'Path of the trust store.', { dynamic: true }),
+  'ssl.truststore.location': string(null, 'Path of the trust store.', { dynamic: true, scope: 'broker' }),
   'ssl.truststore.password': password(null, 'Password of the trust store.', {
     dynamic: true,
     ignoredReason: NO_TLS_EQUIVALENT,

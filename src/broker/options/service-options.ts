@@ -72,7 +72,7 @@ export const serviceOptions = millraceOnly({
     )
       .map((entry) => entry.join(':'))
       .join(', ')}), which \`millrace start --processes\` raises.`,
-    { check: validatePartitionCounts },
+    { check: validatePartitionCounts, scope: 'broker' },
   ),
   'service.storage.bytes': long(
     '4294967296',

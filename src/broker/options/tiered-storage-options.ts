@@ -104,17 +104,18 @@ export const tieredStorageOptions = {
   'remote.log.manager.fetch.max.bytes.per.second': long(
     '9223372036854775807',
     "Maximum rate of a broker's downloads from the archive, in bytes per second. With the default, the broker limits them only while clients produce to it, to 50 MB/s plus twice the produce rate.",
-    { min: 1, dynamic: true },
+    { min: 1, dynamic: true, scope: 'broker' },
   ),
   ...millraceOnly({
     'remote.storage.url': string(
       null,
       'The archive of tiered topics: s3://BUCKET/PREFIX, or the absolute path of a directory that all brokers share. For another S3 service than AWS, append ?endpoint=URL. Must be the same on all brokers.',
-      { check: validateArchiveUrl },
+      { check: validateArchiveUrl, scope: 'broker', sharedPart: () => 'set' },
     ),
     'remote.storage.key.file': string(
       null,
       'File with the 32-byte key that encrypts the archive, in base64 or hex. An archive is encrypted from its creation, or never.',
+      { scope: 'broker', sharedPart: () => 'set' },
     ),
     'remote.delete.delay.ms': long(
       '604800000',

@@ -383,7 +383,8 @@ export class PeerNetwork {
     const nonMember = new NonMemberConnection(connection, environment, handlers, (error) => {
       this.#nonMembers.delete(nonMember)
       const fields = { address: connection.remoteAddress }
-      if (error !== null)
+      // The other side closes without reading to the end, which can reset the connection.
+      if (error !== null && (error as NodeJS.ErrnoException).code !== 'ECONNRESET')
         this.#logDisconnect(
           'lost a temporary connection from another broker, such as one that is joining the cluster',
           fields,

@@ -245,6 +245,18 @@ describe('a non-member broker', () => {
     expect(fixture.network.wireCount).toBe(0)
   })
 
+  test('causes no warning by resetting its connection', async () => {
+    const fixture = new PeerFixture()
+    const broker1 = await fixture.start(1)
+    const nonMember = await fixture.start(null, { host: 'b7', clusterId: null })
+    broker1.peers.serveNonMembers('join', anyValue, () => new Promise(() => {}))
+    track(nonMember.peers.requestAsNonMember(join))
+    await fixture.pass(20)
+    fixture.network.reset('b1', 'b7')
+    await fixture.pass(20)
+    expect(broker1.lines).toEqual([])
+  })
+
   test('receives the reason for a failed request', async () => {
     const fixture = new PeerFixture()
     const nonMember = await fixture.start(null, { host: 'b7', clusterId: null })

@@ -25,7 +25,9 @@ import { authMetrics } from '../metrics/auth-metrics.ts'
 import { BrokerMetrics } from '../metrics/broker-metrics.ts'
 import {
   backupLagMetric,
+  backupMetrics,
   clockMetrics,
+  configMetrics,
   downBrokersMetric,
   replicationMetrics,
 } from '../metrics/cluster-metrics.ts'
@@ -239,6 +241,8 @@ export class BrokerHttpServer {
       encryptionMetrics(components.encryption),
       clockMetrics(clock),
       [downBrokersMetric(components.metadata.image), backupLagMetric(components.clusterSnapshots.lags)],
+      backupMetrics(() => components.clusterSnapshots.backups),
+      configMetrics(() => components.health.compareConfigs()),
       serviceMetrics(Array.from(services.values(), ({ status }) => status)),
       [pausedDefinitionMetric(() => components.services.pauseMonitor.pausedCounts())],
       serviceMemoryMetrics(services),

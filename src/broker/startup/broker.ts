@@ -339,11 +339,11 @@ async function openComponents(
   add(opened, { writeFence: new WriteFenceCoordinator({ ...hosting, ...opened, takeSnapshot }) })
   add(opened, { shareState: new LazyShareState({ ...settings, ...opened }) })
   add(opened, { shareDelivery: new LazyShareDelivery({ ...settings, ...opened }) })
-  const { owners } = opened.services
-  add(opened, { mirrors: new LazyMirrors({ ...hosting, owners }) })
-  add(opened, { links: new LazyLinkControl({ ...hosting, ...opened, owners }) })
+  add(opened, { mirrors: new LazyMirrors({ ...hosting, owners: opened.services.owners }) })
+  add(opened, { links: new LazyLinkControl({ ...hosting, ...opened, owners: opened.services.owners }) })
   const heldPartitions = () => opened.logMaintenance?.heldPartitions ?? []
-  add(opened, { health: new BrokerHealth({ ...settings, ...opened, secretsKey, heldPartitions }) })
+  const backups = () => opened.clusterSnapshots?.backups ?? []
+  add(opened, { health: new BrokerHealth({ ...settings, ...opened, secretsKey, heldPartitions, backups }) })
   await opened.services.start()
   await opened.shareState.start()
   await opened.shareState.importFromKafka()

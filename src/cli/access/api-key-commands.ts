@@ -1,14 +1,23 @@
 import type { ApiKey } from '../../../sdk/javascript/src/generated/paths.ts'
+import type { ScopeRule } from '../../model/security/access-control.ts'
 import type { AclOperation } from '../../security/acl/acl-binding.ts'
+import { PRESET_NAMES } from '../../security/acl/presets.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
 import { describeListed } from '../common/names/describe-listed.ts'
 import { parseDurationOption } from '../common/time-arguments.ts'
+import { randomPassword } from '../security/password-input.ts'
 import { formatPattern, parseOperations, parseResourcePatterns, withResourceOptions } from './acl-commands.ts'
+import { brokerVariables, formatVariables } from './client-environment.ts'
+import { createPresetUser, type PresetOptions, parsePreset, withPresetOptions } from './preset-users.ts'
 
-interface CreateOptions {
+const OWNER_SUFFIX_BYTES = 4
+/** A backup needs the Kafka protocol, which does not accept API keys. */
+const KEY_PRESETS = PRESET_NAMES.filter((name) => name !== 'backup')
+
+interface CreateOptions extends PresetOptions {
   readonly owner?: string
   readonly description?: string
   readonly expires?: string
@@ -16,20 +25,43 @@ interface CreateOptions {
 }
 
 /**
- * Implements `apikey create`: creates an API key. Only the key is printed on stdout, so that scripts can
- * capture it.
+ * Implements `apikey create`: creates an API key. Only the key, or a preset's environment variables, are printed
+ * on stdout, so that scripts can capture them.
  */
-async function apiKeyCreate({ output, http }: HttpContext, options: CreateOptions): Promise<void> {
-  const { owner, description, expires, allow = [], ...rest } = options
+async function apiKeyCreate(context: HttpContext, options: CreateOptions): Promise<void> {
+  const { io, output, http } = context
+  const { owner, description, expires, allow = [], preset, prefix, ...rest } = options
   const patterns = parseResourcePatterns(rest)
   if ((patterns.length === 0) !== (allow.length === 0))
     throw usageError('to restrict an API key, pass both --allow and a resource such as --topic NAME')
+  if (preset !== undefined && allow.length > 0) throw usageError('pass either --preset or --allow')
   const lifetimeMs = parseDurationOption('--expires', expires, '90d') ?? undefined
-  const scope = patterns.flatMap((pattern) => allow.map((operation) => ({ ...pattern, operation })))
-  const body = { owner, description, expires_in_ms: lifetimeMs, ...(scope.length === 0 ? {} : { scope }) }
-  const { data } = await http.POST('/v1/api-keys', { body })
-  await output.data(data, data.key)
-  output.info(`created API key ${data.id}; save the key now, because it cannot be shown again`)
+  const create = async (owner: string | undefined, scope: ScopeRule[]) => {
+    const body = { owner, description, expires_in_ms: lifetimeMs, ...(scope.length === 0 ? {} : { scope }) }
+    const { data } = await http.POST('/v1/api-keys', { body })
+    output.info(`created API key ${data.id}; save the key now, because it cannot be shown again`)
+    return data
+  }
+  const user = owner ?? `${preset}-${io.environment.randomBytes(OWNER_SUFFIX_BYTES).toString('hex')}`
+  const acls = parsePreset(user, options)
+  if (acls === null) {
+    const key = await create(
+      owner,
+      patterns.flatMap((pattern) => allow.map((operation) => ({ ...pattern, operation }))),
+    )
+    return output.data(key, key.key)
+  }
+  const variables = await brokerVariables(context)
+  // A key shares its owner's quotas, memory and definitions, so it gets a user of its own (ADR 139).
+  await createPresetUser(context, { user, password: randomPassword(io), acls }, async () => {
+    const key = await create(
+      user,
+      acls.map(({ type, pattern, name, operation }) => ({ type, pattern, name, operation })),
+    )
+    const environment: Record<string, string> = { ...variables, MILLRACE_API_KEY: key.key }
+    await output.data({ ...key, environment }, formatVariables(environment))
+  })
+  output.info(`created user ${user}, which owns the key`)
 }
 
 /**
@@ -66,9 +98,12 @@ async function apiKeyDelete({ output, http }: HttpContext, ids: readonly string[
 /** Registers the `apikey` command and its subcommands. */
 export function addApiKeyCommands(program: CliCommand): void {
   const group = program.command('apikey').description('manage API keys for HTTP, gRPC and Redis clients')
-  withResourceOptions(group.command('create'))
+  withResourceOptions(withPresetOptions(group.command('create'), KEY_PRESETS))
     .description('create an API key and print it once')
-    .option('--owner <user>', 'user that the key authenticates as (default: the current user)')
+    .option(
+      '--owner <user>',
+      'user that the key authenticates as (default: the current user); --preset creates this user (default: a generated name)',
+    )
     .option('--description <text>', 'note on what the key is used for')
     .option('--expires <duration>', 'lifetime of the key, such as 90d (default: never expires)')
     .option(
@@ -77,7 +112,10 @@ export function addApiKeyCommands(program: CliCommand): void {
       parseOperations,
     )
     .httpAction(apiKeyCreate)
-    .examples("millrace apikey create --expires 90d --allow read --topic 'orders*'")
+    .examples(
+      'millrace apikey create --preset application --prefix shop- --owner shop > shop.env',
+      "millrace apikey create --expires 90d --allow read --topic 'orders*'",
+    )
   withHttpOption(group.command('list').alias('ls'))
     .description('list your API keys, or all keys if you have describe permission on the cluster')
     .httpAction(apiKeyList)

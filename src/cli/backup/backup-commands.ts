@@ -31,6 +31,7 @@ import {
   openRepository,
   type RepositoryAccessOptions,
   rateOption,
+  sendBackupReport,
   withPartialOption,
   withRepository,
   withRepositoryArgument,
@@ -65,6 +66,7 @@ async function backupCreate(
       return await createBackup({
         ...{ repository, lock, environment: io.environment, bytesPerSecond: rate ?? null },
         ...{ source: createBackupSource(io, cluster, options), isPartial: partial },
+        onCommitted: (report) => sendBackupReport(io, options, { ...report, intervalMs: null }),
         onProgress: ({ doneOffsetCount, totalOffsetCount, newBytes }) =>
           progress.update(doneOffsetCount, totalOffsetCount, formatBytes(newBytes)),
       })

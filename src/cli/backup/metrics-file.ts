@@ -3,15 +3,6 @@ import { messageOf } from '../../base/errors.ts'
 import type { Io } from '../common/io/io.ts'
 import { formatSamples } from '../common/io/metrics-text.ts'
 
-/** The gauges of `backup schedule`, with their help texts. */
-export const BACKUP_METRICS = {
-  millrace_backup_last_timestamp_seconds: 'Unix time of the last successful backup.',
-  millrace_backup_interval_seconds: 'Interval between the starts of two backups (--every).',
-  millrace_backup_failures: 'Failed backup attempts since the last successful backup.',
-  millrace_backup_partitions_behind:
-    'Partitions that are out of date in the last backup because they were offline or unreadable.',
-} as const
-
 /** The gauges of `backup restore --follow`, with their help texts. */
 export const STANDBY_METRICS = {
   millrace_standby_lag_seconds:

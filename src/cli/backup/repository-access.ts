@@ -8,7 +8,7 @@ import { KafkaClusterSource } from '../../backup/kafka-cluster-source.ts'
 import { Repository } from '../../backup/repository/repository.ts'
 import { InvalidEntryError } from '../../broker/metadata/cluster-entry.ts'
 import type { Cluster } from '../../kafka-client/cluster.ts'
-import type { ClusterSnapshot } from '../../model/broker/cluster-snapshot.ts'
+import type { BackupReport, ClusterSnapshot } from '../../model/broker/cluster-snapshot.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
 import { type ObjectStore, StoreError, type StoreLock } from '../../storage/objects/object-store.ts'
 import { openObjectStore } from '../../storage/objects/open-store.ts'
@@ -197,6 +197,25 @@ export function createBackupSource(io: Io, cluster: Cluster, options: HttpOption
       return (await http.POST('/v1/backups/checksums', { body: { ranges } })).data.checksums
     },
   })
+}
+
+/** Reports a committed backup to the brokers. If this fails, they overstate the age until the next backup. */
+export async function sendBackupReport(io: Io, options: HttpOptions, report: BackupReport): Promise<void> {
+  const body = {
+    repository: report.repository.slice(-300),
+    snapshot_id: report.snapshotId,
+    cluster_id: report.clusterId,
+    created_at_ms: report.takenAtMs,
+    interval_ms: report.intervalMs && Math.ceil(report.intervalMs),
+    encrypted: report.isEncrypted,
+    behind_partitions: report.behindCount,
+  }
+  try {
+    await new BrokerHttpClient(io, options).POST('/v1/backups/reports', { body })
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error
+    io.log(`failed to report the backup to the brokers: ${error.message}`)
+  }
 }
 
 /** Converts a cluster snapshot from the broker's HTTP response to the form that the backup code uses. */

@@ -17,20 +17,19 @@ import { CliError, EXIT_NOT_FOUND, EXIT_USAGE } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { openCluster } from '../common/connection/cli-session.ts'
-import { BrokerHttpClient } from '../common/http/broker-http-client.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
 import type { Io } from '../common/io/io.ts'
 import type { Output } from '../common/io/output.ts'
 import { parseDurationMs } from '../common/option-parsers.ts'
 import { formatBackupAge, formatKeptBackups, reportBackup } from './backup-format.ts'
 import { fenceReplacedCluster } from './fence-replaced-cluster.ts'
-import { BACKUP_METRICS, writeMetricsFile } from './metrics-file.ts'
 import {
   type BackupOptions,
   createBackupSource,
   lockStore,
   openRepository,
   rateOption,
+  sendBackupReport,
   translateBackupError,
   withPartialOption,
   withRepositoryArgument,
@@ -45,7 +44,6 @@ import {
 
 interface BackupScheduleOptions extends BackupOptions, RetentionOptions {
   readonly every: number
-  readonly metrics?: string
 }
 
 /**
@@ -84,7 +82,6 @@ class BackupScheduler {
    */
   #repository: Repository | null = null
   #lastBackupMs: number | null = null
-  #behindCount = 0
   #failureCount = 0
   #hasSucceeded = false
   #lastPruneMs = Number.NEGATIVE_INFINITY
@@ -140,12 +137,6 @@ class BackupScheduler {
       while (!this.#stopped.aborted) {
         const startMs = environment.monotonicMs()
         const pauseMs = await this.#attemptBackup()
-        await writeMetricsFile(this.#io, this.#options.metrics, BACKUP_METRICS, {
-          millrace_backup_last_timestamp_seconds: (this.#lastBackupMs ?? 0) / 1_000,
-          millrace_backup_interval_seconds: this.#options.every / 1_000,
-          millrace_backup_failures: this.#failureCount,
-          millrace_backup_partitions_behind: this.#behindCount,
-        })
         const delayMs = startMs + pauseMs - environment.monotonicMs()
         if (delayMs > 0) await sleep(environment, delayMs, this.#stopped)
       }
@@ -165,7 +156,6 @@ class BackupScheduler {
       const repository = await this.#lockedRepository()
       const backup = await this.#backup(repository)
       this.#lastBackupMs = backup.takenAtMs
-      this.#behindCount = backup.behindCount
       this.#hasSucceeded = true
       this.#failureCount = 0
       await reportBackup(this.#io, this.#output, backup)
@@ -209,34 +199,22 @@ class BackupScheduler {
     const repository = await openRepository(this.#io, this.#store, this.#options, true)
     const last = (await repository.listHeaders((errorMessage) => this.#io.log(errorMessage))).at(-1)
     this.#lastBackupMs = last?.takenAtMs ?? null
-    this.#behindCount = last?.behindCount ?? 0
     this.#repository = repository
     return repository
   }
 
   async #backup(repository: Repository): Promise<BackupManifest> {
-    const { rate, partial = false } = this.#options
+    const { every, rate, partial = false } = this.#options
     const cluster = await openCluster(this.#io)
     try {
       return await createBackup({
         ...{ repository, lock: this.#lock!, environment: this.#io.environment },
         source: createBackupSource(this.#io, cluster, this.#options),
         ...{ bytesPerSecond: rate ?? null, isPartial: partial },
-        onCommitted: (snapshotId) => this.#report(snapshotId),
+        onCommitted: (report) => sendBackupReport(this.#io, this.#options, { ...report, intervalMs: every }),
       })
     } finally {
       cluster.close()
-    }
-  }
-
-  /** Lets the brokers show what a failover would lose. If this fails, they show too much until the next backup. */
-  async #report(snapshotId: string | null): Promise<void> {
-    const body = { repository: this.#store.url.slice(-300), snapshot_id: snapshotId }
-    try {
-      await new BrokerHttpClient(this.#io, this.#options).POST('/v1/backups/reports', { body })
-    } catch (error) {
-      if (!(error instanceof CliError)) throw error
-      this.#io.log(`failed to report the backup to the brokers: ${error.message}`)
     }
   }
 
@@ -290,7 +268,6 @@ export function addBackupScheduleCommand(backup: CliCommand): void {
     .description('create backups at an interval and prune old ones, until stopped')
     .option('--every <duration>', 'interval between the starts of two backups', parseDurationMs, 10_000)
     .addOption(rateOption())
-    .option('--metrics <file>', 'write backup metrics to this file for the Prometheus textfile collector')
     .localAction(backupSchedule)
     .details(
       'Without a --keep option, backup schedule keeps all backups from the last hour, plus 48 hourly, 30 daily and 12 monthly backups. With any policy, it keeps the last backup of a deleted tiered topic for remote.delete.delay.ms. It retries while brokers or the repository are unavailable. If a standby of the repository is promoted, it fences the cluster and exits with code 1.',

@@ -15,7 +15,7 @@ import { openCluster } from '../common/connection/cli-session.ts'
 import type { Io } from '../common/io/io.ts'
 import { toSnakeCase } from '../common/io/json-output.ts'
 import { parseCount } from '../common/option-parsers.ts'
-import { parseDurationOption } from '../common/time-arguments.ts'
+import { formatDuration, parseDurationOption } from '../common/time-arguments.ts'
 import { OUTBOX_COLUMNS } from '../outbox/status-commands.ts'
 
 const POLL_INTERVAL_MS = 250
@@ -82,11 +82,13 @@ async function printHealth(
   if (json)
     await output.json(toSnakeCase({ healthy, findings: healthFindings(health), ...details, pendingFeatures }))
   else {
-    const { brokers, topics, partitions } = health
+    const { brokers, topics, partitions, backup } = health
     const colour = healthy ? 32 : 31
     const status = healthy ? 'healthy' : 'unhealthy'
     const styledStatus = io.stdoutColour ? `\x1b[${colour}m${status}\x1b[39m` : status
     await io.out(`${styledStatus}: brokers ${brokers}, topics ${topics}, partitions ${partitions}\n`)
+    if (backup?.ageMs != null)
+      await io.out(`last backup: ${formatDuration(backup.ageMs)} ago, in ${backup.repository}\n`)
     for (const line of formatFindings(health, brokersMin)) await io.out(`${line}\n`)
     if (health.outboxes?.length) await io.out(`\n${output.formatTable(health.outboxes, OUTBOX_COLUMNS)}`)
   }
@@ -125,7 +127,7 @@ export function addClusterHealthCommand(cluster: CliCommand): void {
         'reaches the others and can write to its disk, and every partition has a leader and all its ' +
         'replicas, caught up and free of known corruption. Hanging transactions and wrong clocks are failures. ' +
         'Reassignments that keep the replica count, maintenance and pending feature levels are only listed.',
-      'A line that starts with "warning:", such as one about an outbox, does not change the exit code.',
+      'A line that starts with "warning:" does not change the exit code. Warnings cover configs that differ between brokers, backups, outboxes and the production checklist.',
       'In scripts, use --wait before you restart the next broker. Use --brokers during startup, ' +
         'because the cluster only knows about brokers that have already joined.',
     )

@@ -61,22 +61,34 @@ describe('doctor', () => {
     expect(readdirSync(folder)).toEqual([])
   })
 
-  it('fails if the port or the data directory is in use', async () => {
+  it('fails if a port is in use, unless the broker of the data directory is running', async () => {
     const server = createServer()
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
-    const { port } = server.address() as { port: number }
+    onTestFinished(() => void server.close())
+    const address = `127.0.0.1:${(server.address() as { port: number }).port}`
     const data = join(folder, 'used')
     mkdirSync(data)
-    const lock = await nodeFileSystem.lock(join(data, '.lock'), 'process 1')
-    const { exitCode, results } = await doctor(data, `127.0.0.1:${port}`, '--http', `127.0.0.1:${port}`)
-    lock.release()
-    server.close()
+    const { exitCode, results } = await doctor(data, address, '--http', address)
     expect(exitCode).toBe(1)
     expect(results.filter(({ status }) => status === 'fail').map(({ message }) => message)).toEqual([
       expect.stringContaining('already in use: stop the process that uses this port'),
       expect.stringContaining('choose another port with --http'),
-      expect.stringContaining('in use by process 1'),
     ])
+
+    const lock = await nodeFileSystem.lock(join(data, '.lock'), 'process 1')
+    const running = await doctor(data, address, '--http', address).finally(() => lock.release())
+    expect(running.exitCode).toBe(0)
+    expect(running.results.find(({ check }) => check === 'running broker')?.message).toContain(
+      'in use by process 1',
+    )
+    expect(statusOf(running.results, 'journal')).toBeUndefined()
+  })
+
+  it('makes the production checks only for a broker that accepts remote clients', async () => {
+    expect(statusOf((await doctor(folder)).results, 'production')).toBeUndefined()
+    expect(statusOf((await doctor(folder, '0.0.0.0:0')).results, 'production')).toBeDefined()
+    const onlyHttp = await doctor(folder, '127.0.0.1:0', '--http', '0.0.0.0:0')
+    expect(statusOf(onlyHttp.results, 'production')).toBeDefined()
   })
 
   it('fails if the data path is not a directory or the Raft journal is corrupt', async () => {

@@ -1,3 +1,4 @@
+import { remoteListeners } from '../../broker/options/insecure-listeners.ts'
 import type { FileSystem } from '../../storage/files/file-system.ts'
 import { CliError, EXIT_FAILED, EXIT_OK } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
@@ -26,8 +27,10 @@ import {
   checkPort,
   type Diagnosis,
   type DiagnosisStatus,
+  RUNNING_CHECK,
   warn,
 } from './host-checks.ts'
+import { checkProduction, readHostFacts } from './production-checks.ts'
 import { checkSecurity } from './security-checks.ts'
 import { checkStart } from './start-check.ts'
 
@@ -61,11 +64,12 @@ async function doctor(
     checkOpenFiles(),
     checkMemory(),
   ]
-  for (const { host, port } of listeners) results.push(await checkPort({ host, port }, '--listen'))
-  if (httpListener !== null) results.push(await checkPort(httpListener, '--http'))
   const file = options.config ?? null
   const { values } = settings
-  results.push(...checkSecurity({ options: brokerOptions, values, file, nowMs: io.environment.wallMs() }))
+  const nowMs = io.environment.wallMs()
+  results.push(...checkSecurity({ options: brokerOptions, values, file, nowMs }))
+  if (remoteListeners(brokerOptions).length > 0)
+    results.push(...checkProduction(brokerOptions, readHostFacts(brokerOptions, nowMs)))
   const encryption = await checkEncryption(brokerOptions, fileSystem, io.environment)
   // The remaining checks write temporary files, which they must delete after Ctrl-C too.
   const interrupted = interruptSignal()
@@ -73,6 +77,11 @@ async function doctor(
   const hasKey = encryption.every(({ status }) => status !== 'fail')
   const start = async () => (hasKey ? checkStart(brokerOptions, fileSystem, io.environment) : [])
   results.push(...(await checkDataDirectory(dataDirectory, fileSystem, io.environment, start)), ...encryption)
+  // A running broker holds its own ports.
+  if (!results.some(({ check }) => check === RUNNING_CHECK)) {
+    for (const { host, port } of listeners) results.push(await checkPort({ host, port }, '--listen'))
+    if (httpListener !== null) results.push(await checkPort(httpListener, '--http'))
+  }
   if (
     options.diskLimits &&
     !results.some(({ check, status }) => check === 'data directory' && status === 'fail')
@@ -121,6 +130,7 @@ export function addDoctorCommand(program: CliCommand): void {
         'addons, the open file limit, memory, ports, security settings, the data directory and its encryption key, disk ' +
         'space, fsync latency and the clock. The journal check runs the recovery of a start in memory. Each check reports ok, warn or FAIL. The exit code is 1 ' +
         'if any check fails.',
+      "If the broker accepts remote clients, doctor also checks what production needs of one machine: a supported Node.js, free disk space, clock synchronization, a supervisor, the list of peers, and that the CA's key is elsewhere. 'millrace cluster health' checks the cluster.",
     )
     .examples('millrace doctor --data /var/lib/millrace --listen 0.0.0.0:9092')
 }

@@ -344,7 +344,10 @@ export function diagnoseFsyncLatency(durationsMs: readonly number[]): Diagnosis 
   return ok(check, message)
 }
 
-/** Checks that no other process has locked the data directory, and then runs `checkStart` under a shared lock. */
+/** The check that reports a running broker. */
+export const RUNNING_CHECK = 'running broker'
+
+/** Runs `checkStart` under a shared lock of the data directory, unless a running broker has locked it. */
 async function checkLockAndStart(
   path: string,
   fileSystem: FileSystem,
@@ -355,12 +358,16 @@ async function checkLockAndStart(
     lock = await fileSystem.lock(join(path, '.lock'), null).catch(nullIfMissing)
   } catch (error) {
     if (!(error instanceof StorageError)) throw error
-    return [fail('lock', `${error.message}: stop that process, or choose another data directory with --data`)]
+    if (error.kind !== 'locked') return [fail('lock', error.message)]
+    return [
+      ok(RUNNING_CHECK, `${error.message}; stop it to check the ports and the journal, or to start another`),
+    ]
   }
   const results = await checkStart().finally(() => lock?.release())
   return lock === null ? results : [ok('lock', 'not held by any process'), ...results]
 }
 
-function readText(path: string): string | null {
+/** Returns a file's text, or null if it cannot be read. */
+export function readText(path: string): string | null {
   return tryOrNull(() => readFileSync(path, 'utf8'))
 }

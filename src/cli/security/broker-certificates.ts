@@ -40,6 +40,7 @@ export function readBrokerHosts(files: SecretFiles, nodeId: number): readonly st
 /**
  * Creates a broker's TLS certificate and the CA if they are missing. Renews the certificate if it expires
  * soon and this CA issued it.
+ * @param ifHostMissing what to do with a certificate of this CA that does not cover all `requiredHosts`
  * @throws CliError if an existing certificate is kept but does not cover all `requiredHosts`
  */
 export async function ensureBrokerCertificate(
@@ -47,11 +48,16 @@ export async function ensureBrokerCertificate(
   files: SecretFiles,
   { nodeId, hosts }: SecureBrokerSpec,
   requiredHosts: readonly string[],
+  ifHostMissing: 'fail' | 'renew' = 'fail',
 ): Promise<void> {
   const name = brokerFileName(nodeId, 'pem')
   const nowMs = io.environment.wallMs()
   const current = readCertificate(files, name)
-  const needsRenewal = current !== null && isDueForRenewal(current, readCertificate(files, 'ca.pem'), nowMs)
+  const needsRenewal =
+    current !== null &&
+    isIssuedBy(current, readCertificate(files, 'ca.pem')) &&
+    (Date.parse(current.validTo) - nowMs < CERTIFICATE_RENEWAL_DAYS * DAY_MS ||
+      (ifHostMissing === 'renew' && missingHosts(current, requiredHosts).length > 0))
   if (current !== null && !needsRenewal)
     return checkHosts(join(files.directory, name), current, requiredHosts)
   const { issueCertificate, createCertificateAuthority } = await import('./certificates.ts')
@@ -74,13 +80,7 @@ export async function ensureBrokerCertificate(
   else files.createIfMissing(name, key + certificate)
 }
 
-/** Returns whether a certificate expires soon and was issued by `authority`. */
-function isDueForRenewal(
-  certificate: X509Certificate,
-  authority: X509Certificate | null,
-  nowMs: number,
-): boolean {
-  if (Date.parse(certificate.validTo) - nowMs >= CERTIFICATE_RENEWAL_DAYS * DAY_MS) return false
+function isIssuedBy(certificate: X509Certificate, authority: X509Certificate | null): boolean {
   return authority !== null && certificate.verify(authority.publicKey)
 }
 
@@ -132,11 +132,15 @@ function subjectAltNames({ subjectAltName = '' }: X509Certificate): readonly str
   )
 }
 
+function missingHosts(certificate: X509Certificate, hosts: readonly string[]): readonly string[] {
+  return hosts.filter(
+    (host) => (isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) === undefined,
+  )
+}
+
 /** Throws CliError unless the certificate is valid for all `hosts`. */
 function checkHosts(path: string, certificate: X509Certificate, hosts: readonly string[]): void {
-  const isValidFor = (host: string): boolean =>
-    (isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined
-  const missing = hosts.filter((host) => !isValidFor(host))
+  const missing = missingHosts(certificate, hosts)
   if (missing.length > 0)
     throw new CliError(
       `the certificate ${path} is not valid for ${missing.join(' and ')}; delete it and run 'millrace security init' again with a --host for every host name`,

@@ -26,7 +26,7 @@ function createDirectory(path: string): void {
 
 /**
  * A directory of credential files that only their owner can read. Existing files are never overwritten,
- * except by `replace`.
+ * except by `replace` and `update`.
  */
 export class SecretFiles {
   /** The paths of the files that this instance created or replaced. */
@@ -69,8 +69,21 @@ export class SecretFiles {
   createIfMissing(name: string, text: string): void {
     const path = join(this.directory, name)
     if (existsSync(path)) return
-    wrapErrors(() => writeFileSync(path, text, { flag: 'wx', mode: OWNER_ONLY_MODE }))
+    wrapErrors(() => {
+      createDirectory(dirname(path))
+      writeFileSync(path, text, { flag: 'wx', mode: OWNER_ONLY_MODE })
+    })
     this.writtenPaths.push(path)
+  }
+
+  /**
+   * Creates or replaces a file that is derived from other files. Does nothing if it already has this text.
+   * @throws CliError if the write fails
+   */
+  update(name: string, text: string): void {
+    const current = this.read(name)
+    if (current === null) this.createIfMissing(name, text)
+    else if (current !== text) this.replace(name, text)
   }
 
   /**

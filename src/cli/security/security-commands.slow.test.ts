@@ -1,5 +1,13 @@
 import { X509Certificate } from 'node:crypto'
-import { chmodSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import {
+  appendFileSync,
+  chmodSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { startSecureBroker } from '../../../test/support/brokers/secure-broker.ts'
@@ -162,6 +170,38 @@ it('init configures additional brokers to join the first, with the same CA and b
   expect(certificate.checkIP('10.0.0.2')).toBe('10.0.0.2')
 })
 
+it.each([
+  [['--host', 'a.example'], ['--host', 'b.example'], '10.0.0.1:9700', ':9700'],
+  [['--host', 'a.example'], ['--host', 'b.example'], '127.0.0.1:9700', '127.0.0.1:9700'],
+  [[], [], '127.0.0.1:9700', '127.0.0.1:9701'],
+])(
+  'init gives an added broker the settings of the first (%j, %j, portal on %s)',
+  async (one, two, portal, moved) => {
+    const dir = testDirectory()
+    await cli('security', 'init', '--dir', dir, ...one)
+    const added = `webhook.portal.listener = \\\n  ${portal}\nwebhook.portal.url=https://a.example:8443/portal\nbroker.rack=east`
+    appendFileSync(join(dir, 'broker.properties'), added)
+    await cli('security', 'init', '--dir', dir, '--broker', '2', ...two)
+    const [first, second] = ['broker', 'broker-2'].map((name) =>
+      parseProperties(contentsOf(dir)[`${name}.properties`]!),
+    )
+    expect(second!.get('webhook.portal.listener')).toBe(moved)
+    expect(second!.get('ssl.keystore.location')).toBe(join(dir, 'broker-2.pem'))
+    expect(second!.has('broker.rack')).toBe(false)
+    const shared = [...first!].filter(([name]) => !/listeners?$|^node.id|keystore.location|rack/.test(name))
+    expect([...second!]).toEqual(expect.arrayContaining(shared))
+    expect(second!.get('webhook.portal.url')).toBe('https://a.example:8443/portal')
+  },
+)
+
+it("init does not give an added broker the first one's machine ID or HTTP URL", async () => {
+  const dir = testDirectory()
+  await cli('security', 'init', '--dir', dir, '--host', 'a.example')
+  appendFileSync(join(dir, 'broker.properties'), 'broker.host.id=a\nhttp.advertised.url=https://a.example\n')
+  await cli('security', 'init', '--dir', dir, '--broker', '2', '--host', 'b.example')
+  expect(contentsOf(dir)['broker-2.properties']).not.toMatch(/broker.host.id|http.advertised.url/)
+})
+
 it('init gives brokers on one host distinct IDs, directories and ports', async () => {
   const dir = testDirectory()
   for (const number of ['1', '2', '3']) await cli('security', 'init', '--dir', dir, '--broker', number)
@@ -191,7 +231,9 @@ it('init keeps an edited client file when it adds a broker, and reports that', a
   const edited = `${contentsOf(dir)['kcat.conf']}client.id=ops\n`
   writeFileSync(join(dir, 'kcat.conf'), edited)
   const { notes } = await cli('security', 'init', '--dir', dir, '--host', 'b.example', '--broker', '2')
-  expect(notes).toContain('kept the edited file kcat.conf; add the address of broker 2 to it')
+  expect(notes).toContain(
+    'kept the edited file kcat.conf; update its addresses for the brokers a.example:9092,b.example:9092',
+  )
   expect(contentsOf(dir)['kcat.conf']).toBe(edited)
   expect(contentsOf(dir)['client.properties']).toContain('=a.example:9092,b.example:9092\nsecurity.protocol=')
 })
@@ -242,7 +284,7 @@ it.each([
   [['::1'], '[::1]'],
   [['localhost', 'broker.example'], ''],
 ])('with the hosts %j, every listener binds to "%s"', (hosts, bound) => {
-  const facts = { directory: '/d', broker: { nodeId: 1, hosts }, bootstrapUsers: '', join: null }
+  const facts = { directory: '/d', hosts, bootstrapUsers: '' }
   expect(Object.fromEntries(parseProperties(renderBrokerProperties(facts)))).toMatchObject({
     listeners: `SASL_SSL://${bound}:9092`,
     'http.listener': `${bound}:9644`,

@@ -2,7 +2,6 @@ import { isIP } from 'node:net'
 import { join, relative } from 'node:path'
 import { InvalidArgumentError } from 'commander'
 import { parseProperties } from '../../broker/options/properties.ts'
-import { parseJaasOptions } from '../../model/security/jaas-options.ts'
 import { formatKeyFile, SECRETS_KEY_BYTES, SECRETS_KEY_NAME } from '../../model/security/keyring.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { CommandContext, HttpContext } from '../common/command-context.ts'
@@ -10,111 +9,98 @@ import type { CliCommand } from '../common/command-runner.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
 import type { Io } from '../common/io/io.ts'
 import { parseCount } from '../common/option-parsers.ts'
+import { readAdminPassword, writeAdminFiles } from './admin-files.ts'
 import { ensureBrokerCertificate, readBrokerHosts } from './broker-certificates.ts'
-import { renderClientConfigFiles } from './client-config-files.ts'
 import { randomPassword } from './password-input.ts'
+import { PLAN_FILE_NAME, type ProductionOptions } from './production/installation-plan.ts'
+import { prepareInstallation } from './production/prepare-installation.ts'
 import { SecretFiles } from './secret-files.ts'
 import {
+  ADMIN_USER,
   additionalNodeIds,
-  adminClientSettings,
+  advertisedAddresses,
+  type BrokerAddresses,
   brokerFileName,
-  encodeBootstrapAdmin,
+  deriveBrokerProperties,
+  encodeBootstrapUsers,
   renderBrokerProperties,
-  type SecureBrokerSpec,
 } from './secure-broker-config.ts'
 
 const OUTPUT_DIRECTORY_DEFAULT = './millrace-security'
-const SALT_BYTES = 16
 
-interface InitOptions {
+interface InitOptions extends ProductionOptions {
   readonly dir: string
-  readonly host?: readonly string[]
   readonly broker: number
 }
 
 /**
- * Implements `security init`: generates any missing certificates, keys and config files for a secure broker
- * and its admin clients.
+ * Implements `security init`: generates any missing certificates, keys and config files for one secure broker, or for
+ * a whole production installation.
  */
-async function securityInit(
-  { io, json, output }: CommandContext,
-  { dir, host = [], broker: nodeId }: InitOptions,
-): Promise<void> {
-  const files = new SecretFiles(dir)
-  const hosts = host.length > 0 ? host : readBrokerHosts(files, nodeId)
-  const broker: SecureBrokerSpec = { nodeId, hosts }
-  const settings = parseProperties(files.read('broker.properties') ?? '')
-  if (nodeId > 1 && settings.size === 0)
-    throw usageError(
-      `cannot add a broker: ${files.directory} has no broker.properties for the first broker (node 1); run 'millrace security init' without --broker first`,
-    )
-  await ensureBrokerCertificate(io, files, broker, host)
-  const bootstrapUsers = await ensureAdmin(io, files, broker, settings.get('security.bootstrap.users'))
-  const join = nodeId === 1 ? null : (settings.get('peer.advertised.listener') ?? null)
-  const { directory } = files
-  // Generate a secrets key only for a new cluster. An existing cluster must keep its key.
-  if (settings.size === 0)
-    files.createIfMissing(SECRETS_KEY_NAME, formatKeyFile([io.environment.randomBytes(SECRETS_KEY_BYTES)]))
-  files.createIfMissing(
-    brokerFileName(nodeId, 'properties'),
-    renderBrokerProperties({ directory, broker, bootstrapUsers, join }),
-  )
+async function securityInit({ io, json, output }: CommandContext, options: InitOptions): Promise<void> {
+  const files = new SecretFiles(options.dir)
+  const isProduction = options.production !== undefined || files.read(PLAN_FILE_NAME) !== null
+  if (isProduction && options.broker !== 1)
+    throw usageError('cannot use --broker for a production installation: list all hosts in --production')
+  if (!isProduction && (options.backup ?? options.outbox ?? options.compose) !== undefined)
+    throw usageError('--backup, --outbox and --compose need --production with the names of the hosts')
+  const nextSteps = await (isProduction ? prepareInstallation : prepareBroker)(io, files, options)
   for (const path of files.writtenPaths) await output.data({ file: path }, path)
-  if (files.writtenPaths.length === 0)
-    io.log('all certificates and config files already exist; nothing was changed')
-  else if (!json) printNextSteps(io, files, broker)
+  const isUnchanged = files.writtenPaths.length === 0
+  if (isUnchanged) io.log('all certificates and config files already exist; nothing was changed')
+  if (!json && (isProduction || !isUnchanged)) for (const line of nextSteps) io.log(line)
 }
 
-/**
- * Creates the admin user's password and client config files if they are missing, and adds a new broker's
- * addresses to those files that the user has not edited. Returns the `security.bootstrap.users` value, which is
- * `existingUsers` if that is set.
- */
-async function ensureAdmin(
+/** Generates the missing files of one broker and of the admin user. Returns the next steps. */
+async function prepareBroker(
   io: Io,
   files: SecretFiles,
-  broker: SecureBrokerSpec,
-  existingUsers: string | undefined,
-): Promise<string> {
-  const login = parseProperties(files.read('client.properties') ?? '').get('sasl.jaas.config') ?? ''
-  const existingPassword = parseJaasOptions(login).get('password')
-  // An existing admin's password is only in client.properties. It cannot be regenerated.
-  if (existingUsers !== undefined && existingPassword === undefined) return existingUsers
-  const password = existingPassword ?? randomPassword(io)
-  const credentials = { directory: files.directory, password, authority: files.read('ca.pem') ?? '' }
-  const render = (nodeIds: readonly number[]) => {
-    const brokers = nodeIds.map((nodeId) =>
-      nodeId === broker.nodeId ? broker : { nodeId, hosts: readBrokerHosts(files, nodeId) },
+  { host = [], broker: nodeId }: InitOptions,
+): Promise<readonly string[]> {
+  const { directory } = files
+  const hosts = host.length > 0 ? host : readBrokerHosts(files, nodeId)
+  const first = files.read('broker.properties') || null
+  if (nodeId > 1 && first === null)
+    throw usageError(
+      `cannot add a broker: ${directory} has no broker.properties for the first broker (node 1); run 'millrace security init' without --broker first`,
     )
-    return renderClientConfigFiles(adminClientSettings(brokers, credentials))
-  }
-  const names = files.names()
-  const before = render([1, ...additionalNodeIds(names)])
-  const withBroker = new Set([...names, brokerFileName(broker.nodeId, 'properties')])
-  for (const [name, text] of render([1, ...additionalNodeIds([...withBroker])])) {
-    if (broker.nodeId === 1) files.createIfMissing(name, text)
-    else if (text === before.get(name) || !names.includes(name)) continue
-    else if (files.read(name) === before.get(name)) files.replace(name, text)
-    else io.log(`kept the edited file ${name}; add the address of broker ${broker.nodeId} to it`)
-  }
-  return existingUsers ?? (await encodeBootstrapAdmin(password, io.environment.randomBytes(SALT_BYTES)))
+  await ensureBrokerCertificate(io, files, { nodeId, hosts }, host)
+  const before = first === null ? null : { addresses: readAddresses(files), directory }
+  const name = brokerFileName(nodeId, 'properties')
+  const password = readAdminPassword(files) ?? (first === null ? randomPassword(io) : null)
+  if (first === null) {
+    // Generate a secrets key only for a new cluster. An existing cluster must keep its key.
+    files.createIfMissing(SECRETS_KEY_NAME, formatKeyFile([io.environment.randomBytes(SECRETS_KEY_BYTES)]))
+    const bootstrapUsers = await encodeBootstrapUsers(new Map([[ADMIN_USER, password!]]), io.environment)
+    files.createIfMissing(name, renderBrokerProperties({ directory, hosts, bootstrapUsers }))
+  } else files.createIfMissing(name, deriveBrokerProperties(first, { nodeId, hosts }))
+  if (password !== null) writeAdminFiles(io, files, password, before, readAddresses(files))
+  const displayPath = relative('', directory) || directory
+  return [
+    `start the broker:  millrace start --config ${join(displayPath, name)}`,
+    nodeId === 1
+      ? `connect as admin:  millrace --command-config ${join(displayPath, 'client.properties')} topic list`
+      : `${name} has the settings of broker.properties, except those of its machine, such as broker.rack; make later changes in every broker's file`,
+  ]
 }
 
-function printNextSteps(io: Io, { directory }: SecretFiles, broker: SecureBrokerSpec): void {
-  const displayPath = relative('', directory) || directory
-  io.log(
-    `start the broker:  millrace start --config ${join(displayPath, brokerFileName(broker.nodeId, 'properties'))}`,
+/** Returns the addresses of all brokers that have a config file. */
+function readAddresses(files: SecretFiles): readonly BrokerAddresses[] {
+  return [1, ...additionalNodeIds(files.names())].map((nodeId) =>
+    advertisedAddresses(parseProperties(files.read(brokerFileName(nodeId, 'properties')) ?? '')),
   )
-  if (broker.nodeId === 1)
-    io.log(
-      `connect as admin:  millrace --command-config ${join(displayPath, 'client.properties')} topic list`,
-    )
 }
 
 function collectHosts(text: string, previous: readonly string[] = []): readonly string[] {
-  if (!/^[\w.-]+$/.test(text) && isIP(text) === 0)
+  if (!/^\w[\w.-]*$/.test(text) && isIP(text) === 0)
     throw new InvalidArgumentError('expected a host name or an IP address.')
   return [...previous, text]
+}
+
+function parseHostList(text: string): readonly string[] {
+  const hosts = text.split(',').flatMap((host) => collectHosts(host.trim().toLowerCase()))
+  if (new Set(hosts).size < hosts.length) throw new InvalidArgumentError('expected each host only once.')
+  return hosts
 }
 
 async function rotateClusterKey(
@@ -134,7 +120,9 @@ export function addSecurityCommands(program: CliCommand): void {
   const group = program.command('security').description('set up TLS and authentication')
   group
     .command('init')
-    .description('generate TLS certificates, an admin user, and config files for a broker and its clients')
+    .description(
+      'generate certificates, users and config files for a secure broker or a production installation',
+    )
     .option(
       '--dir <directory>',
       'output directory for certificates and config files; existing files are kept, but a broker certificate that expires within 30 days is renewed, and a new broker is added to the client files',
@@ -151,8 +139,23 @@ export function addSecurityCommands(program: CliCommand): void {
       parseCount,
       1,
     )
+    .option(
+      '--production <hosts>',
+      'generate an install script for each of these comma-separated hosts, which runs a broker and its backups',
+      parseHostList,
+    )
+    .option(
+      '--backup <repository>',
+      'with --production: s3://BUCKET/PREFIX, or a directory on the first host',
+    )
+    .option('--outbox <url>', 'with --production: run the outbox relay for this PostgreSQL URL, or none')
+    .option('--compose <image>', 'with --production: run this image with Docker Compose instead of systemd')
     .localAction(securityInit)
+    .details(
+      'A production installation remembers its options. To change a setting, edit broker.properties in the directory, run the command again, and run the new install scripts. With --production, each --host is an additional name of every broker, such as that of a load balancer.',
+    )
     .examples(
+      'millrace security init --production a.example,b.example,c.example --backup s3://backups/millrace',
       'millrace security init --host broker.example',
       'millrace security init --broker 2 --host second.example',
     )

@@ -1,14 +1,25 @@
 import { Option } from 'commander'
+import { describeBrokers } from '../../kafka-client/admin/cluster-admin.ts'
 import {
   describeUserMechanisms,
   describeUsers,
   findUserMechanisms,
   setPassword,
 } from '../../kafka-client/admin/user-admin.ts'
+import { formatAddress } from '../../kafka-client/connection/address.ts'
 import { SCRAM_MECHANISMS, type ScramMechanism } from '../../protocol/scram/keys.ts'
-import { CliError } from '../common/cli-error.ts'
+import type { AclBinding } from '../../security/acl/acl-binding.ts'
+import { brokerVariables, formatVariables, UNQUOTED_VALUE } from '../access/client-environment.ts'
+import {
+  createPresetUser,
+  type PresetOptions,
+  parsePreset,
+  withPresetOptions,
+} from '../access/preset-users.ts'
+import { CliError, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
+import { BrokerHttpClient } from '../common/http/broker-http-client.ts'
 import { describeListed } from '../common/names/describe-listed.ts'
 import { randomPassword, readNewPassword } from './password-input.ts'
 import { writeUserConfigFiles } from './user-config-files.ts'
@@ -21,10 +32,50 @@ interface PasswordOptions {
 }
 
 /** Implements `user create`: creates a user with credentials for all password mechanisms. */
-async function userCreate(session: CliSession, name: string, options: PasswordOptions): Promise<void> {
+async function userCreate(
+  session: CliSession,
+  name: string,
+  options: PasswordOptions & PresetOptions,
+): Promise<void> {
+  const acls = parsePreset(name, options)
+  if (acls !== null) return userCreateWithPreset(session, name, acls, options)
   if ((await findUserMechanisms(session.cluster, name)).length > 0)
     throw new CliError(`user ${name} already exists; use 'millrace user passwd' to change the password`)
   await printResult(session, name, 'created', await assignPassword(session, name, SCRAM_MECHANISMS, options))
+}
+
+/** Implements `user create --preset`. Only environment variables are printed on stdout, for `> app.env`. */
+async function userCreateWithPreset(
+  session: CliSession,
+  user: string,
+  acls: readonly AclBinding[],
+  { passwordFile, files: directory }: PasswordOptions,
+): Promise<void> {
+  const { io, output, cluster } = session
+  const password = passwordFile === undefined ? randomPassword(io) : await readNewPassword(io, passwordFile)
+  if (!UNQUOTED_VALUE.test(password))
+    throw usageError('with --preset, a password can contain only letters, digits and . , : @ % + / = [ ] _ -')
+  const context = { ...session, http: new BrokerHttpClient(io, {}) }
+  const environment: Record<string, string> = {
+    ...(await brokerVariables(context)),
+    MILLRACE_BOOTSTRAP: (await describeBrokers(cluster)).brokers.map(formatAddress).join(),
+    MILLRACE_USERNAME: user,
+    MILLRACE_PASSWORD: password,
+  }
+  const credentials = { user, password, mechanisms: SCRAM_MECHANISMS }
+  const files = directory === undefined ? null : await writeUserConfigFiles(session, directory, credentials)
+  const result = { user, created: true, files: files?.writtenPaths, environment }
+  try {
+    await createPresetUser(context, { user, password, acls }, () =>
+      output.data(result, formatVariables(environment)),
+    )
+  } catch (error) {
+    files?.rollBack()
+    throw error
+  }
+  output.info(
+    `created user ${user}${files === null ? '' : `, with client config files in ${files.directory}`}`,
+  )
 }
 
 /** Implements `user passwd`: replaces a user's password and keeps the user's SCRAM mechanisms. */
@@ -109,16 +160,17 @@ function withPasswordOptions(command: CliCommand): CliCommand {
 /** Registers the `user` command and its subcommands. */
 export function addUserCommands(program: CliCommand): void {
   const user = program.command('user').description('manage users and passwords')
-  withPasswordOptions(user.command('create <name>').alias('add'))
+  withPresetOptions(withPasswordOptions(user.command('create <name>').alias('add')))
     .description(
       'create a user; the password is prompted for or read from stdin unless an option provides it',
     )
     .kafkaAction(userCreate)
     .details(
-      "The new user can authenticate with SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN. If the broker has an authorizer, grant permissions with 'millrace acl add'.",
+      "The new user can authenticate with SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN. If the broker has an authorizer, grant permissions with --preset or 'millrace acl add'. --preset generates the password, unless you pass --password-file.",
       '--files requires a SASL_SSL connection. It writes ca.pem and settings for Java, kcat, KafkaJS, curl and redis-cli, and never overwrites a file.',
     )
     .examples(
+      'millrace user create shop --preset application --prefix shop- > shop.env',
       'millrace user create alice --files ./alice',
       'millrace user create billing --password-file billing.password',
     )

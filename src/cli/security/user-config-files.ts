@@ -2,14 +2,14 @@ import { describeBrokers } from '../../kafka-client/admin/cluster-admin.ts'
 import type { ScramMechanism } from '../../protocol/scram/keys.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
-import { loadCommandConfig } from '../common/connection/command-config.ts'
+import { type CommandConfig, loadCommandConfig } from '../common/connection/command-config.ts'
 import { renderClientConfigFiles } from './client-config-files.ts'
 import { SecretFiles } from './secret-files.ts'
 import { HTTP_PORT, REDIS_PORT } from './secure-broker-config.ts'
 
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g
 /** Matches user names that need no quoting in any generated config file. */
-const SAFE_USER_NAME = /^[\w.@+][\w.@+-]*$/
+export const SAFE_USER_NAME = /^[\w.@+][\w.@+-]*$/
 
 /** The credentials to write into generated client config files. */
 interface UserCredentials {
@@ -29,10 +29,10 @@ export async function writeUserConfigFiles(
   directory: string,
   { user, password, mechanisms }: UserCredentials,
 ): Promise<SecretFiles> {
-  const { security, http: httpUrl } = loadCommandConfig(io)
-  const { ssl, sasl } = security
-  const ca = typeof ssl === 'object' && typeof ssl.ca === 'string' ? ssl.ca.match(CERTIFICATE) : null
-  if (ca === null || sasl === undefined)
+  const config = loadCommandConfig(io)
+  const { sasl } = config.security
+  const authority = trustedCertificates(config)
+  if (authority === null || sasl === undefined)
     throw usageError(
       "cannot write client config files: --files requires a --command-config file with security.protocol=SASL_SSL and a CA certificate, such as the client.properties from 'millrace security init'",
     )
@@ -42,7 +42,6 @@ export async function writeUserConfigFiles(
     )
   const { brokers } = await describeBrokers(cluster)
   const [{ host }] = brokers as [(typeof brokers)[0]]
-  const authority = `${ca.join('\n')}\n`
   const contents = renderClientConfigFiles({
     user,
     password,
@@ -50,7 +49,7 @@ export async function writeUserConfigFiles(
       mechanisms.find((mechanism) => mechanism.toLowerCase() === sasl.mechanism) ?? mechanisms.at(-1)!,
     brokers,
     http: { host, port: HTTP_PORT },
-    httpUrl,
+    httpUrl: config.http,
     redis: { host, port: REDIS_PORT },
     authority,
     directory: null,
@@ -58,4 +57,10 @@ export async function writeUserConfigFiles(
   const files = new SecretFiles(directory)
   files.createAll(new Map([['ca.pem', authority], ...contents]))
   return files
+}
+
+/** Returns the certificates in the CLI's trust store as PEM, without any private key that is stored with them. */
+export function trustedCertificates({ security: { ssl } }: CommandConfig): string | null {
+  const certificates = typeof ssl === 'object' ? String(ssl.ca).match(CERTIFICATE) : null
+  return certificates && `${certificates.join('\n')}\n`
 }

@@ -57,13 +57,4 @@ describe('deployment files', () => {
     }
     expect(names).toHaveLength(3)
   })
-
-  it('configure a broker for systemd', () => {
-    const [, line] = /^ExecStart=(.*)$/m.exec(readDeployFile('millrace.service'))!
-    const args = line!
-      .replace('$MILLRACE_OPTIONS', '--peers a.example:9192,b.example:9192')
-      .split(' ')
-      .slice(2)
-    expect(optionsOf(args).get(INITIAL_BROKERS)).toHaveLength(2)
-  })
 })

@@ -1,3 +1,4 @@
+import { printablePeerMessage } from '../../base/peer-schemas.ts'
 import { bindRoutes, defineRoute } from '../../endpoint/define-route.ts'
 import { failWith } from '../../endpoint/http-problem.ts'
 import { type HttpRoute, jsonResponse } from '../../endpoint/http-route.ts'
@@ -12,6 +13,7 @@ import {
   object,
   string,
 } from '../../endpoint/json-schemas.ts'
+import type { BackupStatus } from '../../model/broker/backup-status.ts'
 import {
   type BackupReport,
   CHECKSUM_FAILURES,
@@ -31,7 +33,8 @@ interface ClusterSnapshotProvider {
   take(request: { readonly isPartial: boolean }): Promise<ClusterSnapshot | SnapshotRejection>
   checksums(ranges: readonly SnapshotRange[]): Promise<readonly RangeChecksum[]>
   setHold(id: string, isHeld: boolean): Promise<void>
-  reportBackup(report: BackupReport): Promise<void>
+  reportBackup(report: BackupReport): Promise<string | null>
+  readonly backups: readonly BackupStatus[]
   readonly lags: { list(): readonly RepositoryLag[] }
 }
 
@@ -140,6 +143,8 @@ const CHECKSUMS = object('Checksums', {
   },
 })
 
+const SAFE_COUNT = { minimum: 0, maximum: Number.MAX_SAFE_INTEGER }
+
 const HOLD_ID = { id: string('A unique ID that the backup chooses for its hold.', { maxLength: 50 }) }
 const HOLD = object('BackupHold', {
   description: 'A hold on the logs of built-in services.',
@@ -147,14 +152,15 @@ const HOLD = object('BackupHold', {
 })
 
 const REPOSITORIES = object('BackupRepositories', {
-  description: 'The repositories that `millrace backup schedule` has reported since this broker started.',
+  description: 'The repositories to which this cluster was backed up.',
   properties: {
     repositories: arrayOf(
       object('BackupRepository', {
         properties: {
           repository: string('The directory or URL of the repository.'),
+          age_seconds: nullableInteger('The age of the newest complete backup. Null if none is known.'),
           lag_seconds: nullableInteger(
-            'A failover to a standby of this repository now loses up to this many seconds of writes. Null if that is unknown.',
+            'A failover to a standby of this repository now loses up to this many seconds of writes. Null until this broker has taken part in a complete backup since its start.',
           ),
         },
       }),
@@ -162,7 +168,9 @@ const REPOSITORIES = object('BackupRepositories', {
     ),
   },
 })
-const EXAMPLE_REPOSITORIES = { repositories: [{ repository: 's3://backups/east', lag_seconds: 4 }] }
+const EXAMPLE_REPOSITORIES = {
+  repositories: [{ repository: 's3://backups/east', age_seconds: 4, lag_seconds: 4 }],
+}
 
 const EXAMPLE_HOLD = { parameters: { id: '5f1c9a7e' }, response: { id: '5f1c9a7e' } }
 const EXAMPLE_PARTITION = { topic_id: 'Gg1xP3nZQ8mFh2yV5wKc7A', partition: 0, leader_epoch: 3 }
@@ -197,16 +205,25 @@ const DOCS = {
     },
   },
   listBackupRepositories: {
-    summary: 'Get the loss of a failover',
+    summary: 'List the backup repositories',
     description:
-      "Returns the age of each repository's newest complete backup, which a failover to a standby applies. The age is never too small.",
+      "Returns the age of each repository's newest complete backup, and what a failover to a standby loses. That loss is never understated.",
     example: { response: EXAMPLE_REPOSITORIES },
   },
   reportBackup: {
     summary: 'Report a finished backup',
-    description: 'Records that a repository has a snapshot. `millrace backup schedule` calls this operation.',
+    description:
+      'Stores that a repository has a snapshot, for health checks and metrics. `millrace backup` calls this operation. The status is 409 if the report was not stored.',
     example: {
-      request: { repository: 's3://backups/east', snapshot_id: 'pX2m0Qk7c1sVb9Zr' },
+      request: {
+        repository: 's3://backups/east',
+        snapshot_id: 'pX2m0Qk7c1sVb9Zr',
+        cluster_id: 'kLrN6Yh0QyOhQ9kYlbHzUg',
+        created_at_ms: 1_798_113_610_052,
+        interval_ms: 10_000,
+        encrypted: true,
+        behind_partitions: 0,
+      },
       response: EXAMPLE_REPOSITORIES,
     },
   },
@@ -265,19 +282,42 @@ const reportBackup = defineRoute('POST', '/v1/backups/reports', {
         ...nullableString("The snapshot's `id`, or null if the backup is partial."),
         maxLength: 50,
       },
+      cluster_id: string("The snapshot's `cluster_id`.", { maxLength: 300 }),
+      created_at_ms: nonNegativeInteger("The snapshot's `created_at_ms`."),
+      interval_ms: nullableInteger(
+        'The interval between scheduled backups, or null without a schedule.',
+        SAFE_COUNT,
+      ),
+      encrypted: boolean('Whether the repository is encrypted.'),
+      behind_partitions: nonNegativeInteger(
+        'The number of partitions that are out of date in the backup.',
+        SAFE_COUNT,
+      ),
     },
   }),
   responseSchemas: { 200: REPOSITORIES },
   async handle({ body }, getProvider: () => ClusterSnapshotProvider) {
-    await getProvider().reportBackup({ repository: body.repository, snapshotId: body.snapshot_id })
+    const error = await getProvider().reportBackup({
+      repository: printablePeerMessage(body.repository),
+      snapshotId: body.snapshot_id,
+      clusterId: body.cluster_id,
+      takenAtMs: body.created_at_ms,
+      intervalMs: body.interval_ms,
+      isEncrypted: body.encrypted,
+      behindCount: body.behind_partitions,
+    })
+    if (error !== null) return gatewayProblemResponse('conflict', error)
     return jsonResponse(200, repositoriesJson(getProvider()))
   },
 })
 
-function repositoriesJson({ lags }: ClusterSnapshotProvider) {
-  const repositories = lags
-    .list()
-    .map(({ repository, lagMs }) => ({ repository, lag_seconds: lagMs && Math.ceil(lagMs / 1_000) }))
+function repositoriesJson({ backups, lags }: ClusterSnapshotProvider) {
+  const toSeconds = (ms: number | null) => ms && Math.ceil(ms / 1_000)
+  const repositories = backups.map(({ repository, ageMs }) => ({
+    repository,
+    age_seconds: toSeconds(ageMs),
+    lag_seconds: toSeconds(lags.list().find((lag) => lag.repository === repository)?.lagMs ?? null),
+  }))
   return { repositories }
 }
 

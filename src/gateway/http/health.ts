@@ -59,7 +59,7 @@ export class HealthProbes {
     if (laggingCount > 0)
       return gatewayProblemResponse(
         'not-ready',
-        `${laggingCount} replicas on this broker have not caught up with their leaders`,
+        `${laggingCount} replicas on this broker have not caught up with their leaders, or lack a direct connection to another broker; see 'millrace cluster health'`,
         {
           phase: 'catching-up',
           partitions: laggingCount,
@@ -129,7 +129,7 @@ export function healthRoutes(health: HealthProbes): readonly HttpRoute[] {
       operation: 'getCaughtUp',
       summary: 'Check that replicas have caught up',
       description:
-        'Returns 200 once every replica assigned to this broker has caught up with its leader and votes, and 503 before that. If brokers share a host, the probe covers all of them. It then stays 200 while the broker is ready. During a rolling restart, wait for 200 before you restart the next broker.',
+        'Returns 200 once every replica assigned to this broker has caught up with its leader and votes, and the broker has a direct connection to each running broker. Returns 503 before that. If brokers share a host, the probe covers all of them. It then stays 200 while the broker is ready. During a rolling restart, wait for 200 before you restart the next broker.',
       example: { response: { status: 'caught-up' } },
       responseSchemas: { 200: CAUGHT_UP },
       handle: () => health.caughtUp(),

@@ -14,7 +14,7 @@ import {
 import { REJECTIONS_MAX, REPORT_TEXT_LENGTH_MAX } from '../../model/formats/outbox-rows.ts'
 
 export const OUTBOX_ID = string('The ID of the outbox table. ACLs treat it as a transactional ID.', {
-  pattern: '^outbox-[\\w-]{1,64}$',
+  pattern: '^outbox-[\\w.-]{1,64}$',
 })
 
 /** Operators read these texts in terminals and alerts. */

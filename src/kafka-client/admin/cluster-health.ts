@@ -1,12 +1,14 @@
 import { filterInBackground, scanInBackground } from '../../base/background-scan.ts'
 import { countBy, groupBy, sumBy } from '../../base/collections.ts'
 import { withTimeout } from '../../base/timing.ts'
+import { type BackupStatus, mainBackup } from '../../model/broker/backup-status.ts'
 import type { BrokerState } from '../../model/broker/broker-state.ts'
 import {
   FAILED_LOGIN_MINUTES,
   HEALTH_CONFIG,
   type HealthProblem,
   type HealthReport,
+  type HealthWarning,
 } from '../../model/broker/health-report.ts'
 import type { OutboxJson } from '../../model/broker/outbox-health.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
@@ -29,12 +31,6 @@ interface UnwritableDisk {
   readonly brokerId: number
   readonly path: string
   readonly state: 'full' | 'failed'
-}
-
-/** Something that needs an operator, but does not make the cluster unhealthy or stop a rolling restart. */
-interface HealthWarning extends HealthProblem {
-  /** The advice for an operator, in full sentences. */
-  readonly nextStep: string
 }
 
 /** The result of a cluster health check: the problems found, and operations in progress. */
@@ -68,6 +64,8 @@ export interface ClusterHealth {
   /** The problems that brokers report about their own state, and brokers whose report could not be read. */
   readonly problems: readonly (HealthProblem & { readonly brokerId: number })[]
   readonly warnings: readonly HealthWarning[]
+  /** The last backup, or null if no responding broker knows one. */
+  readonly backup: BackupStatus | null
   /** The outboxes that this client may describe, or null if they are unknown. */
   readonly outboxes: readonly OutboxJson[] | null
   /** Partitions that are being reassigned. Informational only. */
@@ -146,22 +144,32 @@ export async function checkClusterHealth(
     problems: responding.flatMap((brokerId, index) =>
       (reports[index]?.problems ?? []).map((problem) => ({ brokerId, ...problem })),
     ),
-    ...checkWarnings(reports),
+    ...checkWarnings(reports, responding),
     reassigning: reassignments.map(toTopicPartition),
     unfinalizedFeatures: features.filter((feature) => feature.brokers.some(({ max }) => max > feature.level)),
     brokerStates: [...brokerStates].map(([brokerId, state]) => ({ brokerId, state })),
   }
 }
 
-/** Adds the warning about failed logins to the result of `checkOutboxes`. */
-function checkWarnings(reports: readonly (Partial<HealthReport> | null)[]) {
+/** Adds the backup and all other warnings to the result of `checkOutboxes`. `brokerIds` has the sender of each report. */
+function checkWarnings(reports: readonly (Partial<HealthReport> | null)[], brokerIds: readonly number[]) {
   const { outboxes, warnings } = checkOutboxes(reports)
   const count = sumBy(reports, (report) => report?.failedLoginCount ?? 0)
   const message = `${count} failed logins in the last ${FAILED_LOGIN_MINUTES} minutes`
   const nextStep =
     "A client has an old credential, or is guessing passwords. To find its address, run 'millrace audit --denied'."
   const logins = count > FAILED_LOGINS_MAX ? [{ kind: 'logins-failing', message, nextStep }] : []
-  return { outboxes, warnings: [...logins, ...warnings] }
+  const ofCluster = reports.find((report) => report?.isController)?.clusterWarnings ?? []
+  const ofBrokers = reports.flatMap((report, index) =>
+    (report?.brokerWarnings ?? []).map((warning) => ({ warning, id: brokerIds[index] })),
+  )
+  const merged = [...groupBy(ofBrokers, ({ warning }) => warning.message).values()].map((group) => {
+    const { warning } = group[0]!
+    const subject = `${group.length === 1 ? 'broker' : 'brokers'} ${group.map(({ id }) => id).join(', ')}`
+    return { ...warning, message: `${subject}: ${warning.message}` }
+  })
+  const backup = mainBackup(reports.flatMap((report) => report?.backup ?? []))
+  return { outboxes, backup, warnings: [...logins, ...warnings, ...ofCluster, ...merged] }
 }
 
 /** Takes the outboxes from the report of the broker that leads the relay service. */

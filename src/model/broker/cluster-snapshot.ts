@@ -1,3 +1,5 @@
+import type { BackupStatus } from './backup-status.ts'
+
 export interface NamedPartition {
   readonly topic: string
   /** The topic id in base64url, as Kafka prints it. */
@@ -83,10 +85,13 @@ export function describeSnapshotRejection({ partitions, brokers }: SnapshotRejec
   return `cannot create a consistent backup snapshot because part of the cluster is unavailable${leaderless}${unresponsive}`
 }
 
-/** The notice that `backup schedule` has committed a backup. `snapshotId` is null if that is partial. */
-export interface BackupReport {
-  readonly repository: string
+/** The notice that `millrace backup` has committed a backup to its repository. */
+export interface BackupReport extends Omit<BackupStatus, 'ageMs'> {
+  /** Null if the backup is partial. */
   readonly snapshotId: string | null
+  /** The `clusterId` and `takenAtMs` of the snapshot. The clock of the backup's machine is not used. */
+  readonly clusterId: string
+  readonly takenAtMs: number
 }
 
 /** An upper bound on the age of a repository's newest complete backup, or null if there is none. */

@@ -3,6 +3,7 @@
  * value of a read-only broker config that is returned only when it is requested by name.
  */
 
+import type { BackupStatus } from './backup-status.ts'
 import type { OutboxJson } from './outbox-health.ts'
 
 export const HEALTH_CONFIG = 'millrace.health'
@@ -17,6 +18,12 @@ export interface HealthProblem {
   readonly message: string
 }
 
+/** Something that needs an operator, but does not make the cluster unhealthy or stop a rolling restart. */
+export interface HealthWarning extends HealthProblem {
+  /** The advice for an operator, in full sentences. */
+  readonly nextStep: string
+}
+
 /** The cluster health problems that one broker has detected. */
 export interface HealthReport {
   /**
@@ -25,6 +32,12 @@ export interface HealthReport {
    */
   readonly isController: boolean
   readonly problems: readonly HealthProblem[]
+  /** The warnings about this broker. */
+  readonly brokerWarnings: readonly HealthWarning[]
+  /** The warnings about the whole cluster. Only the controller has any. */
+  readonly clusterWarnings: readonly HealthWarning[]
+  /** The result of `mainBackup`. */
+  readonly backup: BackupStatus | null
   /** The failed logins on all listeners of this broker in the last `FAILED_LOGIN_MINUTES`. */
   readonly failedLoginCount: number
   /**

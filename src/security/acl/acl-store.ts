@@ -3,7 +3,7 @@ import type { Environment } from '../../base/environment.ts'
 import { PageCollector } from '../../base/page-collector.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import type { ResourceType } from '../../model/security/access-control.ts'
-import type { SecurityEntry, SecurityStore } from '../security-store.ts'
+import type { SecurityEntry, SecurityEntryChange, SecurityStore } from '../security-store.ts'
 import {
   ACL_WILDCARD,
   type AclBinding,
@@ -78,20 +78,10 @@ export class AclStore {
 
   /** Adds or deletes ACLs. Resolves to one result per ACL: null on success, or an error message. */
   async change(acls: readonly AclBinding[], isAdd: boolean): Promise<readonly (string | null)[]> {
-    const fieldsByEntry = new Map<string, Map<string, string | null>>()
-    const names = acls.map((acl) => {
-      const name = aclEntryName(acl)
-      getOrCreate(fieldsByEntry, name, () => new Map()).set(aclFieldName(acl), isAdd ? '' : null)
-      return name
-    })
-    const changes = Array.from(fieldsByEntry, ([name, fields]) => ({
-      table: 'rules' as const,
-      name,
-      fields: [...fields],
-    }))
+    const changes = aclChanges(acls, isAdd)
     const errors = await this.#store.change(changes)
     const errorByEntry = new Map(changes.map(({ name }, index) => [name, errors[index] ?? null]))
-    return names.map((name) => errorByEntry.get(name) ?? null)
+    return acls.map((acl) => errorByEntry.get(aclEntryName(acl)) ?? null)
   }
 
   /** Yields the matching ACLs of each stored entry, or an empty array for an entry without matches. */
@@ -126,6 +116,14 @@ export class AclStore {
     const entry = entries.get(entryName)
     return entry === undefined ? [] : [[entryName, entry]]
   }
+}
+
+/** Returns the changes to the stored entries that add or delete ACLs. */
+export function aclChanges(acls: readonly AclBinding[], isAdd: boolean): readonly SecurityEntryChange[] {
+  const fieldsByEntry = new Map<string, Map<string, string | null>>()
+  for (const acl of acls)
+    getOrCreate(fieldsByEntry, aclEntryName(acl), () => new Map()).set(aclFieldName(acl), isAdd ? '' : null)
+  return Array.from(fieldsByEntry, ([name, fields]) => ({ table: 'rules', name, fields: [...fields] }))
 }
 
 function matchesFilter(

@@ -2,7 +2,12 @@ import { beforeEach, expect, it } from 'vitest'
 import { scramKeys } from '../../../test/support/data/scram-keys.ts'
 import { MemoryAccessStore } from '../../../test/support/fakes/memory-access-store.ts'
 import { SCRAM_MECHANISMS } from '../../protocol/scram/keys.ts'
-import { ensureBootstrapUsers, formatBootstrapUsers, parseBootstrapUsers } from './bootstrap-users.ts'
+import {
+  ensureBootstrapUsers,
+  formatBootstrapUsers,
+  parseBootstrapPresets,
+  parseBootstrapUsers,
+} from './bootstrap-users.ts'
 import { PasswordVerifier } from './password-verifier.ts'
 import { UserAccounts, type UserChange } from './user-accounts.ts'
 
@@ -79,4 +84,30 @@ it('rejects a user name that is not percent-encoded UTF-8', () => {
   const credential = `SCRAM-SHA-256:4096:${key}:${key}:${key}`
   expect(parseBootstrapUsers(`%41=${credential}`)).toMatchObject([{ user: 'A' }])
   for (const name of ['%ff', '%4']) expect(parseBootstrapUsers(`${name}=${credential}`)).toBeNull()
+})
+
+const METRICS_ACL = 'cluster|literal|User:bob|*|kafka-cluster'
+
+it('stores the ACLs of the presets before the initial users, and only once', async () => {
+  const acls = parseBootstrapPresets(['bob:metrics'], users)!
+  const tables: string[] = []
+  store.subscribe((table) => tables.push(table))
+  expect(await ensureBootstrapUsers(users, accounts, store, '1', acls)).toBe(null)
+  expect(tables.filter((table) => table !== 'cluster-key')).toEqual(['rules', 'user', 'user'])
+  expect([...store.entries('rules').keys()]).toEqual([METRICS_ACL])
+
+  await store.change([{ table: 'rules', name: METRICS_ACL, fields: [['allow|describe', null]] }])
+  await ensureBootstrapUsers(users, accounts, store, '2', acls)
+  expect(store.entries('rules').size).toBe(0)
+})
+
+it('grants no preset in a cluster that already has a user', async () => {
+  await store.change([{ table: 'user', name: 'bob', fields: [['SCRAM-SHA-256', 'x']] }])
+  await ensureBootstrapUsers(users, accounts, store, '1', parseBootstrapPresets(['bob:backup'], users)!)
+  expect(store.entries('rules').size).toBe(0)
+})
+
+it('rejects an unknown preset, and a preset for a user that is not an initial user', () => {
+  for (const item of ['bob', 'bob:undefined', 'bob:root', 'eve:metrics', '*:metrics'])
+    expect(parseBootstrapPresets([item], [...users, { user: '*', keys: [] }])).toBe(null)
 })

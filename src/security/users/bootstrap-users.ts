@@ -1,5 +1,8 @@
 import { tryOrNull } from '../../base/errors.ts'
 import { isScramMechanism, type ScramKeys, type ScramMechanism } from '../../protocol/scram/keys.ts'
+import { ACL_WILDCARD, type AclBinding } from '../acl/acl-binding.ts'
+import { aclChanges } from '../acl/acl-store.ts'
+import { PRESET_NAMES, presetAcls } from '../acl/presets.ts'
 import { changeEntry, type SecurityStore, syncSecurityStore } from '../security-store.ts'
 import { decodeScramKeys, encodeScramKeys } from './scram-keys-codec.ts'
 import type { UserAccounts, UserChange } from './user-accounts.ts'
@@ -37,16 +40,36 @@ export function parseBootstrapUsers(text: string): readonly UserChange[] | null 
 }
 
 /**
+ * Returns the ACLs that the `USER:PRESET` items of `security.bootstrap.presets` grant. Returns null if an item
+ * names an unknown preset, or a user that is not in `users`.
+ */
+export function parseBootstrapPresets(
+  items: readonly string[],
+  users: readonly UserChange[],
+): readonly AclBinding[] | null {
+  const acls: AclBinding[] = []
+  for (const item of items) {
+    const preset = PRESET_NAMES.find((name) => item.endsWith(`:${name}`))
+    const user = users.find(({ user }) => item === `${user}:${preset}`)?.user
+    if (preset === undefined || user === undefined || user === ACL_WILDCARD) return null
+    acls.push(...presetAcls(preset, user))
+  }
+  return acls
+}
+
+/**
  * Creates a cluster's initial users, once. Creates none if the cluster already has users, even ones this
  * broker has not seen yet, or was bootstrapped before and its users were deleted. Resolves to null on
  * success, or to an error message.
  * @param nonce A value that has never been used before; see `syncSecurityStore`.
+ * @param acls Stored only if the users are created, and before them, so that no user exists without its ACLs.
  */
 export async function ensureBootstrapUsers(
   users: readonly UserChange[],
   accounts: UserAccounts,
   store: SecurityStore,
   nonce: string,
+  acls: readonly AclBinding[] = [],
 ): Promise<string | null> {
   const isBootstrapped = (): boolean => store.entries('cluster-key').has(BOOTSTRAP_MARKER)
   const hasUsers = (): boolean => store.entries('user').size > 0
@@ -55,6 +78,9 @@ export async function ensureBootstrapUsers(
     const error = await syncSecurityStore(store, nonce)
     if (error !== null || isBootstrapped()) return error
   }
+  const aclOutcomes = hasUsers() ? [] : await store.change(aclChanges(acls, true))
+  const aclError = aclOutcomes.find((outcome) => outcome !== null)
+  if (aclError !== undefined) return aclError
   const outcomes = hasUsers() ? [] : await accounts.change(users)
   const changeError = outcomes.find((outcome) => outcome !== null)
   if (changeError !== undefined) return changeError

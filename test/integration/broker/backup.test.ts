@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { systemEnvironment } from '../../../src/base/environment.ts'
 import { runCli as runProgram } from '../../../src/cli/program.ts'
@@ -121,8 +121,7 @@ it('backup schedule survives a broker outage and reports the age of the last bac
   const broker = await MemoryBroker.start({ 'peer.listener': '127.0.0.1:0', 'http.listener': http })
   const directory = testDirectory()
   const io = new FakeIo(systemEnvironment)
-  const metrics = `${directory}/backup.prom`
-  const command = `backup schedule ${directory}/place --every 50ms --metrics ${metrics} --keep-last 2 --http ${http}`
+  const command = `backup schedule ${directory}/place --every 50ms --keep-last 2 --http ${http}`
   const running = runProgram([...command.split(' '), '--bootstrap', `127.0.0.1:${broker.port}`], io)
   const count = (pattern: RegExp) => io.notes.filter((note) => pattern.test(note)).length
   await until(() => count(/^created backup \d+ at/) >= 2)
@@ -133,7 +132,9 @@ it('backup schedule survives a broker outage and reports the age of the last bac
   await until(() => count(/^created backup \d+ at/) > before)
   io.interrupt()
   expect(await running).toBe(0)
-  expect(readFileSync(metrics, 'utf8')).toMatch(/^millrace_backup_last_timestamp_seconds 1\d{9}\.?\d*$/m)
+  const { text } = await broker.broker.metrics!.scrape()
+  expect(text).toMatch(/^millrace_backup_age_seconds \d/m)
+  expect(text).toMatch(/^millrace_backup_age_limit_seconds 1800.1$/m)
   await broker.stop()
 })
 
@@ -180,7 +181,7 @@ it('backup create rejects a data directory as the repository, and writes nothing
   expect(readdirSync(data)).toEqual(['meta.properties'])
 })
 
-it('a user can create backups only with the ACLs listed in docs/operations/backup.md', async () => {
+it('a user can create backups only with the preset in docs/operations/backup.md', async () => {
   const security = testDirectory()
   const broker = await startSecureBroker(security, { 'http.listener': 'localhost:0' })
   const runCliAs = (config: string, command: string) =>
@@ -195,12 +196,14 @@ it('a user can create backups only with the ACLs listed in docs/operations/backu
       `backup create ${files}/place --http ${http} --bootstrap localhost:${broker.port}`,
     )
   const commands = readFileSync(new URL('../../../docs/operations/backup.md', import.meta.url), 'utf8')
-  const rules = [...commands.matchAll(/^millrace (acl add User:backup .*)$/gm)].map(([, command]) => command!)
-  expect(rules).toHaveLength(2)
+  const [, documented] = /^millrace (user create backup .*) --files /m.exec(commands)!
+  writeFileSync(`${security}/client.properties`, `http.url=https://${http}\n`, { flag: 'a' })
   await admin(`user create backup --files ${files}`)
   await admin('topic create orders')
   expect(await create()).toMatchObject({ exitCode: 2 })
-  for (const command of rules) await admin(`${command} --http ${http}`)
+  await admin('user delete backup')
+  rmSync(files, { recursive: true })
+  await admin(`${documented} --files ${files}`)
   expect(await create()).toMatchObject({ exitCode: 0 })
   // The second backup also requests the topic configs.
   expect(await create()).toMatchObject({ exitCode: 0 })

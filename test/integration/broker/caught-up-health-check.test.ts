@@ -1,4 +1,5 @@
 import { afterEach, expect, test } from 'vitest'
+import { nodeNetwork } from '../../../src/base/node-network.ts'
 import { type Member, MemoryCluster } from '../../support/brokers/memory-cluster.ts'
 
 let cluster: MemoryCluster
@@ -32,4 +33,24 @@ test('/health/caught-up succeeds only when every local partition has a leader', 
     }),
   )
   while ((await checkCaughtUp()).status !== 200) await cluster.pass(100)
+})
+
+test('/health/caught-up waits for a direct connection to each running broker', async () => {
+  cluster = await MemoryCluster.start({ 'http.listener': '127.0.0.1:0' }, 2)
+  // Broker 3 cannot connect to broker 2, as if its name still resolved to the address of its previous pod.
+  let stalePort: number | null = cluster.members[1]!.broker.peerPort
+  const { broker, lines } = await cluster.join({}, undefined, {
+    ...nodeNetwork,
+    connect: (host, port, timeoutMs) =>
+      port === stalePort
+        ? Promise.reject(new Error('EHOSTUNREACH'))
+        : nodeNetwork.connect(host, port, timeoutMs),
+  })
+  await cluster.until(() => lines.some((line) => line.includes('through a relay')))
+  await cluster.pass(5_000)
+  const status = async () => (await cluster.done(fetch(`${broker.httpUrl}/health/caught-up`))).status
+  // A rolling restart would stop the relay next, and so leave no majority.
+  expect(await status()).toBe(503)
+  stalePort = null
+  while ((await status()) !== 200) await cluster.pass(100)
 })

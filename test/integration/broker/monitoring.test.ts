@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
 import type { MetricFamily } from '../../../src/broker/metrics/metric-family.ts'
-import { BACKUP_METRICS, STANDBY_METRICS } from '../../../src/cli/backup/metrics-file.ts'
+import { STANDBY_METRICS } from '../../../src/cli/backup/metrics-file.ts'
 import { jobService } from '../../../src/extensions/jobs/service.ts'
 import { JOB_STATES } from '../../../src/extensions/jobs/state/job-commands.ts'
 import { relayService } from '../../../src/extensions/relay/service.ts'
@@ -66,7 +66,7 @@ beforeAll(async () => {
     { 'http.listener': '127.0.0.1:0' },
     { services: [scheduler.clone(), jobService.clone(), webhooks.clone(), relayService.clone()] },
   )
-  const ofCommands = Object.entries({ ...BACKUP_METRICS, ...STANDBY_METRICS }).map(
+  const ofCommands = Object.entries(STANDBY_METRICS).map(
     ([name, help]): MetricFamily => ({ name, help, type: 'gauge', labels: [], read: () => [] }),
   )
   families = [...broker.broker.metrics!.families, ...ofCommands]

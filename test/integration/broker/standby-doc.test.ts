@@ -117,7 +117,7 @@ it('a drill, a planned switch and the way back to three replicas work as the gui
     /^millrace_standby_lag_seconds [1-9]/m,
   )
   expect(await (await fetch(`${east.httpUrl}/v1/backups/repositories`)).text()).toMatch(
-    /east","lag_seconds":[1-9]/,
+    /east","age_seconds":\d+,"lag_seconds":[1-9]/,
   )
   expect(await (await fetch(`${east.httpUrl}/metrics`)).text()).toMatch(
     /^millrace_repository_lag_seconds\{.*\} \d/m,

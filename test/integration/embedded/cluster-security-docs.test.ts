@@ -28,6 +28,7 @@ function commandsOf(page: string): string[] {
     .flatMap((lines) => lines.split('\n'))
     .flatMap((line) => /^(?:\$ )?millrace (?:--command-config \S+ )?(.*)$/.exec(line)?.[1] ?? [])
     .filter((command) => !/^(?:start|security) /.test(command))
+    .map((command) => command.replace(/ > \S+$/, ''))
     .map((command) => command.replace(/(?<=--files )\S+/, (name) => join(directory, name)))
 }
 

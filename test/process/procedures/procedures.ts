@@ -253,15 +253,12 @@ async function encryptCluster(machines: Machines): Promise<void> {
 
 async function secureCluster([a, b, c]: Machines): Promise<void> {
   const secrets = (heading: string) => commandsIn('secrets.md', heading)
-  const files = commandsIn('deployment.md', 'Enable TLS and authentication').blocks[0]!
-  await a.run(files.replaceAll('sudo ', '').replaceAll('/etc/millrace', 'millrace-security'))
+  for (const [index, host] of ['a', 'b', 'c'].entries())
+    await a.run(`millrace security init --broker ${index + 1} --host ${host}.example`)
   await a.run('echo export MILLRACE_COMMAND_CONFIG=millrace-security/client.properties > .profile')
-  const [, options] = /MILLRACE_OPTIONS=(.*)'/.exec(
-    commandsIn('deployment.md', 'systemd')('MILLRACE_OPTIONS'),
-  )!
   for (const [index, machine] of [a, b, c].entries()) {
     const config = `millrace-security/broker${['', '-2', '-3'][index]}.properties`
-    machine.start(`millrace start --config ${config} --data ${DATA} ${withId(options!, index + 1)}`)
+    machine.start(`millrace start --config ${config} --data ${DATA}`)
   }
   await a.run(health(3))
   await fill(a)

@@ -1,6 +1,6 @@
 import { expect, vi } from 'vitest'
 import type { HttpBroker, SecureBroker, SharedCluster } from '../brokers.ts'
-import type { Client, Fields } from '../driver.ts'
+import type { Client, Driver, Fields } from '../driver.ts'
 import type { FaultProxy } from '../fault-proxy.ts'
 
 /** The resources of one scenario. The brokers and the driver are shared with concurrent scenarios. */
@@ -17,6 +17,8 @@ export interface Fixture {
   connect(options: Fields): Promise<Client>
   /** Creates a client in a process of its own, which the scenario may pause or kill. */
   connectInNewProcess(): Promise<Client>
+  /** Starts a process with more environment variables, each as `NAME=VALUE`. */
+  startDriver(variables: readonly string[]): Driver
   /** Creates a client that reaches `broker` only through a new proxy. */
   connectViaProxy(options?: Fields): Promise<{ client: Client; proxy: FaultProxy }>
   /** Registers a function to run after the scenario, also if it fails. */

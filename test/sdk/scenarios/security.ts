@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { expect } from 'vitest'
 import { passwordOf } from '../../support/brokers/multi-auth-broker.ts'
 import { type SecureBroker, startHttpBroker, startSecureBroker } from '../brokers.ts'
+import type { Fields } from '../driver.ts'
 import { FaultProxy } from '../fault-proxy.ts'
 import { expectError, HOUR_MS, type Scenarios } from './scenario.ts'
 
@@ -14,6 +15,30 @@ export const SECURITY_SCENARIOS: Scenarios = {
   async 'authenticates with a password over TLS'({ connect, secureBroker, name }) {
     const client = await connect({ ...tlsTo(secureBroker), username: 'admin', password: passwordOf('admin') })
     expect(await client.call('locks.try', { name })).toBe(true)
+  },
+
+  async 'reads credentials and the CA from the environment, only for the brokers in MILLRACE_URL'({
+    startDriver,
+    secureBroker,
+    name,
+  }) {
+    const { url, file, send } = secureBroker
+    const cluster = [
+      `MILLRACE_URL=https://other:1,${url}`,
+      `MILLRACE_CA_BASE64=${readFileSync(file('ca.pem'), 'base64')}`,
+    ]
+    for (const credentials of [
+      ['MILLRACE_USERNAME=admin', `MILLRACE_PASSWORD=${passwordOf('admin')}`],
+      [`MILLRACE_API_KEY=${(await send('POST /v1/api-keys', {}))['key']}`],
+    ]) {
+      const driver = startDriver([...cluster, ...credentials])
+      const lockWith = async (options: Fields) =>
+        (await driver.connect({ urls: [url], ...options })).call('locks.try', { name })
+      await lockWith({})
+      await expectError(lockWith({ username: 'alice', password: passwordOf('alice') }), 'PermissionDenied')
+      const unlisted = url.replace('127.0.0.1', 'localhost')
+      await expectError(lockWith({ urls: [unlisted], ca_file: file('ca.pem') }), 'Authentication')
+    }
   },
 
   async 'authenticates with a client certificate'({ connect, name, defer }) {

@@ -6,6 +6,7 @@ import { restoreBackup } from '../../../src/backup/restore/restore.ts'
 import { verifyRepository } from '../../../src/backup/verify-repository.ts'
 import { erasureOf } from '../../../src/broker/erasure/stored-erasure.ts'
 import type { Broker } from '../../../src/broker/startup/broker.ts'
+import type { BackupReport } from '../../../src/model/broker/cluster-snapshot.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import type { BrokerHost } from '../cluster/broker-host.ts'
 import { Violation } from '../cluster/violation.ts'
@@ -44,8 +45,8 @@ export async function runBackup(
         setHold: (id, isHeld) => call((snapshots) => snapshots.setHold(id, isHeld)),
         checksums: (ranges) => call((snapshots) => snapshots.checksums(ranges)),
       })
-      const onCommitted = async (snapshotId: string | null) => {
-        const report = { repository: repository.store.url, snapshotId }
+      const onCommitted = async (notice: Omit<BackupReport, 'intervalMs'>) => {
+        const report = { ...notice, intervalMs: null }
         await site.onBroker(({ clusterSnapshots }) => clusterSnapshots.reportBackup(report))
       }
       return createBackup({

@@ -24,11 +24,19 @@ export async function startSecureBroker(
 export async function startSecureCluster(
   directory: string,
   overrides: Readonly<Record<string, string>> = {},
+  services: readonly BuiltInService[] = [],
 ): Promise<readonly MemoryBroker[]> {
+  const start = (nodeId: number, settings: Readonly<Record<string, string>>) =>
+    startSecured(
+      directory,
+      nodeId,
+      settings,
+      services.map((service) => service.clone()),
+    )
   const settings = { 'peer.listener': '127.0.0.1:0', ...overrides }
-  const first = await startSecured(directory, 1, settings)
+  const first = await start(1, settings)
   const joining = { ...settings, 'peer.join': `127.0.0.1:${first.peerPort}` }
-  return [first, await startSecured(directory, 2, joining), await startSecured(directory, 3, joining)]
+  return [first, await start(2, joining), await start(3, joining)]
 }
 
 async function startSecured(

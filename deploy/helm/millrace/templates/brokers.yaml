@@ -75,6 +75,11 @@ spec:
           # A rolling update restarts the next broker only after this one has caught up.
           readinessProbe:
             httpGet: { path: /health/caught-up, port: http, scheme: {{ $scheme }} }
+            {{- if gt (int .Values.replicas) 1 }}
+            # Cluster DNS can return a pod's previous address for 30 s. Until then, clients cannot reach the partitions
+            # that the next broker would hand over. Unlike minReadySeconds, this delay also applies to a node drain.
+            initialDelaySeconds: 30
+            {{- end }}
             periodSeconds: 5
             timeoutSeconds: 5
   volumeClaimTemplates:

@@ -2,18 +2,16 @@
 {{- $job := include "millrace.job" . -}}
 {{- $monitoring := .Values.monitoring -}}
 {{- if $monitoring.serviceMonitor.enabled }}
-{{- range $component := ternary (list "broker") (list "broker" "backup") (empty .Values.backup.repository) }}
-{{- $isBroker := eq $component "broker" }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  {{- include "millrace.metadata" (list $ (ternary "" "-backup" $isBroker) $component) | nindent 2 }}
+  {{- include "millrace.metadata" (list $ "" "broker") | nindent 2 }}
     {{- with $monitoring.labels }}{{ toYaml . | nindent 4 }}{{ end }}
 spec:
   selector:
     matchLabels:
-      {{- include "millrace.selector" (list $ $component) | nindent 6 }}
+      {{- include "millrace.selector" (list $ "broker") | nindent 6 }}
   endpoints:
     - port: http
       path: /metrics
@@ -21,20 +19,19 @@ spec:
       # A pod's name stays the same after a restart, unlike its address.
       relabelings:
         - { action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name] }
-        - { action: replace, targetLabel: job, replacement: {{ $job }}{{ ternary "" "/backup" $isBroker }} }
-      {{- if and $isBroker $.Values.tls.enabled }}
+        - { action: replace, targetLabel: job, replacement: {{ $job }} }
+      {{- if $.Values.tls.enabled }}
       scheme: https
       tlsConfig:
         serverName: {{ $name }}.{{ $.Release.Namespace }}.svc
         ca:
           secret: { name: {{ include "millrace.tlsSecret" $ }}, key: ca.crt }
       {{- end }}
-      {{- if and $isBroker $.Values.auth.enabled }}
+      {{- if $.Values.auth.enabled }}
       basicAuth:
         username: { name: {{ $name }}-metrics-user, key: username }
         password: { name: {{ include "millrace.authSecret" $ }}, key: metrics-password }
       {{- end }}
-{{- end }}
 {{- if .Values.auth.enabled }}
 ---
 # A ServiceMonitor can read a user name only from a Secret.
@@ -48,7 +45,7 @@ data:
 {{- end }}
 
 {{- if $monitoring.prometheusRule.enabled }}
-{{- $matcher := printf "job=~\"%s(/backup)?\"" $job }}
+{{- $matcher := printf "job=%q" $job }}
 {{- $disabled := $monitoring.prometheusRule.disabledAlerts }}
 {{- $unknown := $disabled }}
 {{- $groups := list }}

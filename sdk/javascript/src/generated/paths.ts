@@ -426,11 +426,13 @@ export type Snapshot = {
 export type BackupRepository = {
   /** The directory or URL of the repository. */
   "repository": string
-  /** A failover to a standby of this repository now loses up to this many seconds of writes. Null if that is unknown. */
+  /** The age of the newest complete backup. Null if none is known. */
+  "age_seconds": number | null
+  /** A failover to a standby of this repository now loses up to this many seconds of writes. Null until this broker has taken part in a complete backup since its start. */
   "lag_seconds": number | null
 }
 
-/** The repositories that `millrace backup schedule` has reported since this broker started. */
+/** The repositories to which this cluster was backed up. */
 export type BackupRepositories = {
   /** The repositories, sorted by name. */
   "repositories": (BackupRepository)[]
@@ -441,6 +443,16 @@ export type BackupReport = {
   "repository": string
   /** The snapshot's `id`, or null if the backup is partial. */
   "snapshot_id": string | null
+  /** The snapshot's `cluster_id`. */
+  "cluster_id": string
+  /** The snapshot's `created_at_ms`. */
+  "created_at_ms": number
+  /** The interval between scheduled backups, or null without a schedule. */
+  "interval_ms": number | null
+  /** Whether the repository is encrypted. */
+  "encrypted": boolean
+  /** The number of partitions that are out of date in the backup. */
+  "behind_partitions": number
 }
 
 /** A hold on the logs of built-in services. */
@@ -5268,7 +5280,7 @@ export interface Paths {
     delete?: never
   }
   "/v1/backups/repositories": {
-    /** Get the loss of a failover */
+    /** List the backup repositories */
     get: {
       parameters: { query?: never; header?: never; path?: never; cookie?: never }
       requestBody?: never

@@ -1,6 +1,9 @@
 import { InvalidRequestError } from '../errors.ts'
 
-/** The connection settings of a `Millrace` client. */
+/**
+ * The connection settings of a `Millrace` client. For the brokers in `MILLRACE_URL`, the credentials default to
+ * `MILLRACE_API_KEY`, or `MILLRACE_USERNAME` and `MILLRACE_PASSWORD`, and the CA to `MILLRACE_CA_BASE64`.
+ */
 export interface MillraceOptions {
   /**
    * The HTTP URL of a broker. For failover, pass several in an array or separated by commas. Default: the
@@ -48,6 +51,21 @@ export function parseUrls(
   if (!urls.every((url) => /^https?:/i.test(url) && URL.canParse(url)))
     throw new InvalidRequestError(`the option url must be an HTTP or HTTPS URL, such as ${DEFAULT_URL}`)
   return urls.map((url) => new URL(url))
+}
+
+/** Adds the credentials and the CA from the environment, unless a URL is not in `MILLRACE_URL`. */
+export function withEnvironment(options: MillraceOptions): MillraceOptions {
+  const { MILLRACE_URL: listed = '', MILLRACE_CA_BASE64: ca, MILLRACE_API_KEY: token } = process.env
+  const { MILLRACE_USERNAME: username, MILLRACE_PASSWORD: password } = process.env
+  const known = listed.split(',').map((url) => URL.canParse(url) && new URL(url).href)
+  const urls = parseUrls(options.url)
+  if (!urls.every(({ href }) => known.includes(href))) return options
+  const hasCredentials = options.token ?? options.username ?? options.tls?.cert ?? urls[0]!.username
+  return {
+    ...options,
+    ...(!hasCredentials && (token ? { token } : { username, password })),
+    ...(ca && { tls: { ...options.tls, ca: options.tls?.ca ?? Buffer.from(ca, 'base64') } }),
+  }
 }
 
 /** Returns `value`, or throws an `InvalidRequestError` if it is not an integer in the range. */

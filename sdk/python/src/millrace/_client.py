@@ -29,7 +29,8 @@ class AsyncMillrace(TaskDeclarations):
 
     `urls` is one broker's HTTP URL, or several for failover. Default: the comma-separated URLs in
     `$MILLRACE_URL`, or `http://127.0.0.1:9644`. To authenticate, pass `token` (an API key or a JWT), or
-    `username` and `password`. The client connects on its first call.
+    `username` and `password`. For the brokers in `$MILLRACE_URL`, these and the CA default to the variables
+    that `millrace user create --preset` prints. The client connects on its first call.
     """
 
     def __init__(self, urls: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]) -> None:
@@ -71,7 +72,8 @@ class Millrace(TaskDeclarations):
 
     `urls` is one broker's HTTP URL, or several for failover. Default: the comma-separated URLs in
     `$MILLRACE_URL`, or `http://127.0.0.1:9644`. To authenticate, pass `token` (an API key or a JWT), or
-    `username` and `password`. The client connects on its first call.
+    `username` and `password`. For the brokers in `$MILLRACE_URL`, these and the CA default to the variables
+    that `millrace user create --preset` prints. The client connects on its first call.
     """
 
     def __init__(self, urls: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]) -> None:

@@ -112,8 +112,18 @@ class _Secret(str):
         return "<hidden>"
 
 
-def authorization_headers(options: ClientOptions) -> dict[str, str]:
+def _variable(name: str, urls: Sequence[str]) -> _Secret | None:
+    """Reads a credential or the CA from the environment. They are only for the brokers in `$MILLRACE_URL`."""
+    listed = {url.strip().rstrip("/") for url in os.environ.get("MILLRACE_URL", "").split(",")}
+    return _Secret(os.environ[name]) if os.environ.get(name) and listed.issuperset(urls) else None
+
+
+def authorization_headers(options: ClientOptions, urls: Sequence[str]) -> dict[str, str]:
     token, username, password = options.get("token"), options.get("username"), options.get("password")
+    if (token, username, password, options.get("cert_file")) == (None, None, None, None):
+        token = _variable("MILLRACE_API_KEY", urls)
+        if token is None:
+            username, password = _variable("MILLRACE_USERNAME", urls), _variable("MILLRACE_PASSWORD", urls)
     if (username is None) != (password is None) or (token is not None and username is not None):
         raise InvalidRequestError("pass either token, or both username and password")
     if username is not None:
@@ -127,12 +137,15 @@ def authorization_headers(options: ClientOptions) -> dict[str, str]:
     return {"authorization": _Secret(f"Bearer {token.strip()}")}
 
 
-def tls_context(options: ClientOptions) -> ssl.SSLContext:
+def tls_context(options: ClientOptions, urls: Sequence[str]) -> ssl.SSLContext:
+    ca = None if options.get("ca_file") else _variable("MILLRACE_CA_BASE64", urls)
     try:
-        context = ssl.create_default_context(cafile=options.get("ca_file"))
+        pem = ca and base64.b64decode(ca).decode()
+        context = ssl.create_default_context(cafile=options.get("ca_file"), cadata=pem)
         if cert_file := options.get("cert_file"):
             context.load_cert_chain(cert_file, options.get("key_file"))
-    except OSError as error:
+    except (OSError, ValueError) as error:
         files = [f"{name} {path}" for name, path in options.items() if name.endswith("_file") and path]
+        files += ["$MILLRACE_CA_BASE64"] if ca else []
         raise InvalidRequestError(f"cannot load {' or '.join(files)}: {error}") from error
     return context

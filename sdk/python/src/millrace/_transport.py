@@ -50,9 +50,9 @@ class Transport:
     def __init__(self, urls: str | Sequence[str] | None, options: ClientOptions) -> None:
         check_names(options, ClientOptions)
         self._urls = broker_urls(urls)
-        self._headers = authorization_headers(options)
+        self._headers = authorization_headers(options, self._urls)
         # By class, because gevent cannot use a context from before it patched `ssl`.
-        self._tls = cache(lambda _: tls_context(options))
+        self._tls = cache(lambda _: tls_context(options, self._urls))
         self._tls(ssl.SSLContext)
         self.identity = (*self._urls, self._headers.get("authorization"), options.get("cert_file"))
         """Equal for clients that reach the same brokers as the same user."""

@@ -35,6 +35,8 @@ export interface CommandConfig {
   readonly http?: string | undefined
   /** The value of `http.api.key`. HTTP requests send it instead of the user name and password. */
   readonly apiKey?: string | undefined
+  /** True if the settings come from environment variables. They then apply only to the brokers in `http`. */
+  readonly isFromVariables?: boolean
 }
 
 const PROTOCOLS = ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL']
@@ -47,12 +49,12 @@ const MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER']
 const warnedCommands = new WeakSet<Io>()
 
 /**
- * Loads the `--command-config` file and warns about unknown settings. Returns an empty config if no file is
- * specified.
+ * Loads the `--command-config` file and warns about unknown settings. Without a file, the settings come
+ * from the environment variables that the SDKs read.
  * @throws CliError if the file is unreadable or invalid
  */
 export function loadCommandConfig(io: Io, path = io.variables[COMMAND_CONFIG_ENV]): CommandConfig {
-  if (path === undefined || path === '') return { security: {} }
+  if (path === undefined || path === '') return configFromVariables(io.variables)
   try {
     const properties = parsePropertyEntries(String(readSettingsFile(path)))
     if (!warnedCommands.has(io))
@@ -63,6 +65,29 @@ export function loadCommandConfig(io: Io, path = io.variables[COMMAND_CONFIG_ENV
     if (error instanceof OptionsError) throw usageError(`${path}: ${error.message}`)
     throw error
   }
+}
+
+/** Returns the settings that `--preset` printed. The credentials and the CA belong to the brokers in MILLRACE_URL. */
+function configFromVariables(variables: Io['variables']): CommandConfig {
+  const { MILLRACE_URL: http, MILLRACE_CA_BASE64: ca, MILLRACE_API_KEY: apiKey } = variables
+  const { MILLRACE_USERNAME: username, MILLRACE_PASSWORD: password = '' } = variables
+  if (!http || !(apiKey || username || ca)) return { security: {} }
+  const bootstrap = variables[BOOTSTRAP_ENV]
+  // With --bootstrap, the command can be for another cluster than the application's.
+  if (bootstrap && !hostsOf(bootstrap).some((host) => hostsOf(http).includes(host))) return { security: {} }
+  const ssl = ca ? { ca: Buffer.from(ca, 'base64').toString() } : {}
+  const security: ClientSecurity = {
+    ...(/^https:/i.test(http) && { ssl }),
+    ...(username && { sasl: { mechanism: 'scram-sha-512', username, password } }),
+  }
+  return { security, http, apiKey: apiKey || undefined, isFromVariables: true }
+}
+
+/** Returns the hosts in a comma-separated list of addresses or URLs. The host of an invalid entry is undefined. */
+export function hostsOf(list: string): readonly (string | undefined)[] {
+  return list
+    .split(',')
+    .map((entry) => URL.parse(`http://${entry.trim().replace(/^\w+:\/\//, '')}`)?.hostname)
 }
 
 /**

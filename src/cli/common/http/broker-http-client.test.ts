@@ -40,6 +40,29 @@ const sendEvent =
   (_request, response) =>
     response.writeHead(200, { 'content-type': 'text/event-stream' }).end(`id: 0\ndata: ${value}\n\n`)
 
+it.each([
+  ['http://HERE,http://other.example:9644', 'HERE', 'Bearer mr_secret'],
+  ['http://other.example:9644', 'HERE', undefined],
+  ['http://127.0.0.1:1', 'HERE', undefined],
+  ['http://HERE', 'HERE,other.example:9644', undefined],
+  ['https://HERE', 'http://HERE', undefined],
+])(
+  "with MILLRACE_URL=%s and the address %s, sends the environment's key as %s",
+  async (url, address, sent) => {
+    const here = await serve(({ headers }, response) =>
+      response.end(JSON.stringify({ sent: headers.authorization })),
+    )
+    const addresses = address.replace('HERE', here)
+    for (const options of [{ http: parseHttpBrokers(addresses) }, {}]) {
+      const io = new FakeIo()
+      Object.assign(io.variables, { MILLRACE_URL: url.replace('HERE', here), MILLRACE_API_KEY: 'mr_secret' })
+      if (options.http === undefined) io.variables['MILLRACE_HTTP'] = addresses
+      expect((await new BrokerHttpClient(io, options).GET('/v1/locks')).data).toEqual({ sent })
+      expect(io.notes).toEqual(sent ? [] : [expect.stringContaining('ignored the credentials')])
+    }
+  },
+)
+
 it('sends the request to the first reachable broker', async () => {
   // The next listener could get a closed ephemeral port.
   const stopped = `127.0.0.1:${(await freePorts(1))[0]}`

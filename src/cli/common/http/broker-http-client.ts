@@ -18,6 +18,7 @@ import { CliError, EXIT_UNREACHABLE, usageError } from '../cli-error.ts'
 import {
   BOOTSTRAP_ENV,
   type CommandConfig,
+  hostsOf,
   loadCommandConfig,
   securityHint,
 } from '../connection/command-config.ts'
@@ -89,7 +90,7 @@ export class BrokerHttpClient implements HttpClient {
     const brokers = http ?? parseConfiguredBrokers(configuredAddresses(io, config, usesSdkUrl))
     // `:PORT` without a host means localhost.
     this.#brokers = brokers.map((broker) => (broker.host === '' ? { ...broker, host: '127.0.0.1' } : broker))
-    this.#config = config
+    this.#config = configFor(io, config, brokers)
   }
 
   /** The `host:port` of the currently selected broker. */
@@ -313,6 +314,25 @@ function securityOptions({ security: { ssl, sasl }, apiKey }: CommandConfig): Mi
   return { tls, token: async () => (await sasl.oauthBearerProvider()).value }
 }
 
+/**
+ * Returns the settings for requests to `brokers`. A user who passes another address may not know that the
+ * environment has an application's credentials, so only the brokers in MILLRACE_URL get those.
+ */
+function configFor(io: Io, config: CommandConfig, brokers: readonly BrokerHttpAddress[]): CommandConfig {
+  if (!config.isFromVariables) return config
+  const listed = parseConfiguredBrokers(config.http!)
+  const isListed = (broker: BrokerHttpAddress) =>
+    listed.some(
+      ({ host, port, scheme = 'http' }) =>
+        host === broker.host && port === broker.port && scheme === (broker.scheme ?? scheme),
+    )
+  if (brokers.every(isListed)) return config
+  io.log(
+    'ignored the credentials in the environment, because --http or MILLRACE_HTTP has an address that is not in MILLRACE_URL: to use them, add it to MILLRACE_URL',
+  )
+  return { security: {} }
+}
+
 /** Returns the brokers' HTTP addresses for a command without `--http`. Warns if it must ignore MILLRACE_URL. */
 function configuredAddresses(io: Io, config: CommandConfig, usesSdkUrl: boolean): string {
   const { MILLRACE_HTTP: cliUrl, MILLRACE_URL: sdkUrl } = io.variables
@@ -337,8 +357,6 @@ function sdkUrlConflict(sdkUrl: string, config: CommandConfig, bootstrap: string
   if (config.security.ssl !== undefined && /http:\/\//i.test(sdkUrl))
     return 'the --command-config file requires TLS'
   if (!bootstrap) return null
-  const hostsOf = (list: string) =>
-    list.split(',').map((entry) => URL.parse(`http://${entry.trim().replace(/^\w+:\/\//, '')}`)?.hostname)
   const known = hostsOf(bootstrap)
   return hostsOf(sdkUrl).every((host) => host !== undefined && known.includes(host))
     ? null

@@ -1,10 +1,10 @@
-import { formatNumber } from '../../lib/format.ts'
+import { formatDuration, formatNumber } from '../../lib/format.ts'
 import { useGet } from '../../lib/use-query.ts'
 import { Card } from '../../ui/layout.tsx'
 import { Notice } from '../../ui/status.tsx'
 import { LoadedTable } from '../../ui/table.tsx'
 
-/** The loss of a failover to a standby, for each backup repository. */
+/** The age of the last backup and the loss of a failover to a standby, for each backup repository. */
 export function Backups() {
   const query = useGet('/v1/backups/repositories', {}, { refreshMs: 1_000 })
   // The last response would understate the loss for as long as the broker is unreachable.
@@ -21,12 +21,17 @@ export function Backups() {
         rows={({ repositories }) => repositories}
         rowKey={({ repository }) => repository}
         empty={
-          <Notice tone="neutral" title="What a failover now loses is unknown">
-            <code>millrace backup schedule</code> has reported no backup since this broker started.
+          <Notice tone="neutral" title="The cluster has no backup">
+            Run <code>millrace backup schedule</code> to create backups.
           </Notice>
         }
         columns={[
           { header: 'Repository', kind: 'wrap', cell: ({ repository }) => repository },
+          {
+            header: 'Last backup',
+            cell: ({ age_seconds: seconds }) =>
+              seconds === null || query.error ? 'unknown' : `${formatDuration(seconds * 1_000)} ago`,
+          },
           { header: 'Data loss', kind: 'wrap', cell: ({ lag_seconds }) => describe(lag_seconds) },
         ]}
       />

@@ -103,7 +103,22 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['DELETE /v1/cluster/invalid-entries/e', 'alter cluster', { error: '404' }],
     ['POST /v1/cluster/switch', 'alter cluster', { body: { step: 'cancel', cluster_id: 'x', reason: 'x' } }],
     ['GET /v1/backups/repositories', 'describe cluster'],
-    ['POST /v1/backups/reports', 'cluster-action cluster', { body: { repository: 'x', snapshot_id: null } }],
+    [
+      'POST /v1/backups/reports',
+      'cluster-action cluster',
+      {
+        body: {
+          repository: 'x',
+          snapshot_id: null,
+          cluster_id: 'x',
+          created_at_ms: 0,
+          interval_ms: null,
+          encrypted: false,
+          behind_partitions: 0,
+        },
+        error: '409',
+      },
+    ],
     ['POST /v1/backups/snapshots', 'cluster-action cluster', { body: {} }],
     [
       'PUT /v1/backups/fence',

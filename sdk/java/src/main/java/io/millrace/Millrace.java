@@ -213,7 +213,11 @@ public final class Millrace implements AutoCloseable {
       return this;
     }
 
-    /** Creates the client. It opens no connection until the first call. */
+    /**
+     * Creates the client. It opens no connection until the first call. For the brokers in {@code
+     * $MILLRACE_URL}, the credentials and the CA default to the variables that {@code millrace user
+     * create --preset} prints.
+     */
     public Millrace build() {
       String configured =
           urls.isEmpty()
@@ -224,21 +228,41 @@ public final class Millrace implements AutoCloseable {
               ? List.of("http://127.0.0.1:9644")
               : Arrays.stream(configured.split(",", -1)).map(Builder::baseUrl).toList();
       HttpClient.Builder http = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1);
+      String encodedCa = variable("MILLRACE_CA_BASE64", brokers);
       if (sslContext != null) {
         http.sslContext(sslContext);
-      } else if (ca != null || certificate != null) {
-        http.sslContext(Tls.context(ca, certificate, key));
+      } else if (ca != null || encodedCa != null || certificate != null) {
+        http.sslContext(Tls.context(ca, encodedCa, certificate, key));
       }
+      boolean hasCredentials = authorization != null || certificate != null;
       return new Millrace(
           new Transport(
               http.build(),
               brokers,
-              authorization,
+              hasCredentials ? authorization : authorizationFromEnvironment(brokers),
               requestTimeout,
               retryTimeout,
               checkTimeout,
               codec,
               isRouting));
+    }
+
+    private static String authorizationFromEnvironment(List<String> brokers) {
+      String token = variable("MILLRACE_API_KEY", brokers);
+      if (token != null) {
+        return new Builder().token(token).authorization;
+      }
+      String username = variable("MILLRACE_USERNAME", brokers);
+      String password = System.getenv().getOrDefault("MILLRACE_PASSWORD", "");
+      return username == null ? null : new Builder().login(username, password).authorization;
+    }
+
+    /** Reads a credential or the CA, which are only for the brokers in {@code $MILLRACE_URL}. */
+    private static String variable(String name, List<String> brokers) {
+      String listed = System.getenv().getOrDefault("MILLRACE_URL", "");
+      String value = System.getenv().getOrDefault(name, "");
+      boolean applies = List.of(listed.strip().split("/*\\s*(,\\s*|$)")).containsAll(brokers);
+      return applies && !value.isEmpty() ? value : null;
     }
 
     /** Validates a URL. The error omits the URL, because it may contain a password. */

@@ -1,7 +1,7 @@
 package io.millrace;
 
+import java.io.ByteArrayInputStream;
 import java.io.IOException;
-import java.io.InputStream;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.GeneralSecurityException;
@@ -30,14 +30,21 @@ final class Tls {
 
   private Tls() {}
 
-  /** Creates a context. A null CA selects the JVM's trust store; a null certificate sends none. */
-  static SSLContext context(Path ca, Path certificate, Path key) {
+  /**
+   * Creates a context. It trusts the file {@code ca}, or else the PEM in {@code encodedCa}, or else
+   * the JVM's trust store. A null certificate sends none.
+   */
+  static SSLContext context(Path ca, String encodedCa, Path certificate, Path key) {
     try {
+      TrustManager[] trust = null;
+      if (ca != null) {
+        trust = trustManagers(parseCertificates(Files.readAllBytes(ca), ca));
+      } else if (encodedCa != null) {
+        byte[] pem = Base64.getMimeDecoder().decode(encodedCa);
+        trust = trustManagers(parseCertificates(pem, "MILLRACE_CA_BASE64"));
+      }
       var context = SSLContext.getInstance("TLS");
-      context.init(
-          certificate == null ? null : keyManagers(certificate, key),
-          ca == null ? null : trustManagers(ca),
-          null);
+      context.init(certificate == null ? null : keyManagers(certificate, key), trust, null);
       return context;
     } catch (GeneralSecurityException | IOException failure) {
       throw Arguments.invalid("cannot load the TLS files: " + failure).causedBy(failure);
@@ -57,10 +64,10 @@ final class Tls {
     }
   }
 
-  private static TrustManager[] trustManagers(Path ca)
+  private static TrustManager[] trustManagers(Certificate[] authorities)
       throws GeneralSecurityException, IOException {
     KeyStore store = emptyStore();
-    for (Certificate certificate : readCertificates(ca)) {
+    for (Certificate certificate : authorities) {
       store.setCertificateEntry("ca-" + store.size(), certificate);
     }
     var factory = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
@@ -70,7 +77,7 @@ final class Tls {
 
   private static KeyManager[] keyManagers(Path certificate, Path key)
       throws GeneralSecurityException, IOException {
-    Certificate[] chain = readCertificates(certificate);
+    Certificate[] chain = parseCertificates(Files.readAllBytes(certificate), certificate);
     Matcher pem = PRIVATE_KEY.matcher(Files.readString(key));
     Arguments.require(
         pem.find(),
@@ -86,13 +93,12 @@ final class Tls {
     return factory.getKeyManagers();
   }
 
-  private static Certificate[] readCertificates(Path file)
-      throws CertificateException, IOException {
-    try (InputStream input = Files.newInputStream(file)) {
-      var certificates = CertificateFactory.getInstance("X.509").generateCertificates(input);
-      Arguments.require(!certificates.isEmpty(), file + " has no certificate");
-      return certificates.toArray(Certificate[]::new);
-    }
+  private static Certificate[] parseCertificates(byte[] pem, Object source)
+      throws CertificateException {
+    var certificates =
+        CertificateFactory.getInstance("X.509").generateCertificates(new ByteArrayInputStream(pem));
+    Arguments.require(!certificates.isEmpty(), source + " has no certificate");
+    return certificates.toArray(Certificate[]::new);
   }
 
   private static KeyStore emptyStore() throws GeneralSecurityException, IOException {
