@@ -15,7 +15,7 @@ import {
 } from '../../support/fixtures/erasure.ts'
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
 import { startServiceCluster } from '../../support/fixtures/service-erasure.ts'
-import { ACCEPT, REJECT, ShareStateFixture } from '../broker/share-state-fixture.ts'
+import { ACCEPT, REJECT, ShareStateFixture } from '../../support/fixtures/share-state-fixture.ts'
 
 const MARKER = 'x-personal-data'
 const NOW = { 'deliver-after': '0' }

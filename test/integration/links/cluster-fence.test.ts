@@ -18,8 +18,8 @@ import { TransactionalClient } from '../../support/clients/transactional-client.
 import type { WireClient } from '../../support/clients/wire-client.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
+import { ACCEPT, ShareStateFixture } from '../../support/fixtures/share-state-fixture.ts'
 import { nextIdleTurn, settled } from '../../support/runtime/wait.ts'
-import { ACCEPT, ShareStateFixture } from './share-state-fixture.ts'
 
 const FENCE = 'PUT /v1/cluster/fence'
 const UNFENCE = 'DELETE /v1/cluster/fence'

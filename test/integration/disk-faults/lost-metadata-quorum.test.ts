@@ -6,7 +6,7 @@ import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
 import { createTopics, produce } from '../../support/clients/kafka-request-helpers.ts'
 import { MemoryNetwork } from '../../support/fakes/memory-network.ts'
 import { recordsOf } from '../../support/fixtures/delay-topic-fixture.ts'
-import { ACCEPT, REJECT, ShareStateFixture } from './share-state-fixture.ts'
+import { ACCEPT, REJECT, ShareStateFixture } from '../../support/fixtures/share-state-fixture.ts'
 
 const SETTINGS = {
   'offsets.topic.num.partitions': '1',

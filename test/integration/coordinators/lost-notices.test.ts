@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { ShareStateClient } from '../../../src/broker/share/state/share-state-client.ts'
-import { ACCEPT, ShareStateFixture } from './share-state-fixture.ts'
+import { ACCEPT, ShareStateFixture } from '../../support/fixtures/share-state-fixture.ts'
 
 const CHANGES: Record<string, (queue: ShareStateFixture) => Promise<unknown>> = {
   AlterShareGroupOffsets: (queue) => queue.reset(0),

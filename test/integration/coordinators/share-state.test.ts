@@ -7,7 +7,12 @@ import { defaultStreamsGroupHeartbeatRequest } from '../../../src/protocol/gener
 import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { DirectorySource } from '../../support/fakes/directory-backup-source.ts'
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
-import { ACCEPT, RELEASE, ShareStateFixture, TOPIC_RESOURCE } from './share-state-fixture.ts'
+import {
+  ACCEPT,
+  RELEASE,
+  ShareStateFixture,
+  TOPIC_RESOURCE,
+} from '../../support/fixtures/share-state-fixture.ts'
 
 const { NONE, GROUP_ID_NOT_FOUND, INVALID_REQUEST, NON_EMPTY_GROUP, UNKNOWN_TOPIC_OR_PARTITION } = ERROR_CODES
 

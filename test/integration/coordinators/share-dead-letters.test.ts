@@ -4,9 +4,15 @@ import { PartitionShareLog } from '../../../src/broker/share/partition-share-log
 import { SharePartitionCache } from '../../../src/broker/share/share-partition-cache.ts'
 import { offsetAt } from '../../support/clients/kafka-request-helpers.ts'
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
+import {
+  ACCEPT,
+  REJECT,
+  RELEASE,
+  ShareStateFixture,
+  TOPIC_RESOURCE,
+} from '../../support/fixtures/share-state-fixture.ts'
 import { connectAs } from '../authorization/connect-as.ts'
 import { OwnerFixture } from '../authorization/owner-permissions-fixture.ts'
-import { ACCEPT, REJECT, RELEASE, ShareStateFixture, TOPIC_RESOURCE } from './share-state-fixture.ts'
 
 const NAMED = { 'errors.deadletterqueue.topic.name': 'dlq.jobs' }
 const COPYING = { ...NAMED, 'errors.deadletterqueue.copy.record.enable': 'true' }

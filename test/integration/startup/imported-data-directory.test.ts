@@ -7,8 +7,8 @@ import type { Writer } from '../../../src/protocol/writer.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { batchOf, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
+import { ShareStateFixture } from '../../support/fixtures/share-state-fixture.ts'
 import { settled } from '../../support/runtime/wait.ts'
-import { ShareStateFixture } from './share-state-fixture.ts'
 
 /** Builds a data directory like one copied from Kafka: the logs of topic `a`, without cluster metadata. */
 async function copiedDirectory(partitions: number): Promise<MemoryFileSystem> {
