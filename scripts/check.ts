@@ -32,7 +32,7 @@ const steps: readonly Step[] = [
   types,
   startStep('console types', 'tsc', '-p', 'src/console', '--checkers', '1'),
   startStep('tidy', 'node', 'dist/scripts/tidy.js'),
-  startStep('format and lint', 'biome', 'check', '.'),
+  startStep('format and lint', 'biome', 'check', '--error-on-warnings', '.'),
   startStep('codecs', 'node', 'dist/scripts/generate-codecs.js', '--check'),
   startStep(
     'docs/reference/configuration.md',

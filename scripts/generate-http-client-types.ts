@@ -147,7 +147,8 @@ for (const [name, code] of Object.entries({
   'models.ts': modelsSource(operations, document.components.schemas),
   'schemas.ts': schemasSource(operations, document.components.schemas),
 })) {
-  const [path, text] = [join(SDK, 'generated', name), indented(`${HEADER}\n\n${code}`)]
+  const path = join(SDK, 'generated', name)
+  const text = indented(`${HEADER}\n\n${code}`)
   if (existsSync(path) && readFileSync(path, 'utf8') === text) continue
   if (process.argv.includes('--check')) {
     console.error(`${path} is out of date. Run \`npm run generate\`.`)

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { checkComplexityExemptions } from './tidy/complexity-exemptions.ts'
 import { findFunctions } from './tidy/function-length-and-docstrings.ts'
 import { parseSource } from './tidy/source-file.ts'
 import { staleRows, unlistedFolders, unusedPermissions } from './tidy/stale-layering-config.ts'
@@ -21,6 +22,26 @@ const importing = (specifier: string): string => `import { x } from '${specifier
 
 it('does not apply the rules for source code to examples', () => {
   expect(lint(`${importing('next')}console.log(process.env)\n`, 'examples/nextjs/worker.ts')).toEqual([])
+})
+
+it('rejects code that is packed to save lines', () => {
+  expect(lint('f({ ...{ a, b }, c })\nlet [x, y] = [g([1]), 2]\n')).toEqual(['1 packing', '2 packing'])
+  expect(lint('f({ ...(a && { a }) })\nconst [x, y] = [1, 2].map(g)\n')).toEqual([])
+})
+
+it('accepts exactly the listed exemptions from the limit on complexity', () => {
+  const suppression = '// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: why\n'
+  const check = (count: number) =>
+    checkComplexityExemptions(
+      [
+        { path: 'scripts/tidy/complexity-exemptions.ts', text: '' },
+        { path: 'src/a.ts', text: suppression.repeat(count) },
+      ],
+      ['src/a.ts'],
+    ).map(({ line, message }) => `${line} ${message}`)
+  expect(check(0)).toEqual(['1 src/a.ts needs no exemption: delete its row'])
+  expect(check(1)).toEqual([])
+  expect(check(2)).toEqual(['2 simplify the function instead of suppressing the limit'])
 })
 
 describe('layering', () => {
@@ -362,17 +383,17 @@ describe('code structure', () => {
     for (const head of heads) {
       const tail = head.startsWith('class') ? '  }\n}\n' : '}\n'
       const line = head.startsWith('class') ? 2 : 1
-      expect(lint(`${head}\n${lines(68)}${tail}`), head).toEqual([])
-      expect(lint(`${head}\n${lines(69)}${tail}`), head).toEqual([`${line} function-size`])
+      expect(lint(`${head}\n${lines(98)}${tail}`), head).toEqual([])
+      expect(lint(`${head}\n${lines(99)}${tail}`), head).toEqual([`${line} function-size`])
     }
   })
 
   it('does not treat control flow, objects or describe blocks as functions', () => {
-    expect(lint(`if (f(x)) {\n${lines(80)}}\n`)).toEqual([])
-    expect(lint(`const x = { a: f(1), b: {\n${lines(80)}} }\n`)).toEqual([])
-    expect(lint(`const x = y ? f(1) : {\n${lines(80)}}\n`)).toEqual([])
-    expect(lint(`describe('x', () => {\n${lines(80)}})\n`, 'src/base/thing.test.ts')).toEqual([])
-    expect(lint(`it('x', () => {\n${lines(120)}})\n`, 'src/base/thing.test.ts')).toEqual(['1 function-size'])
+    expect(lint(`if (f(x)) {\n${lines(110)}}\n`)).toEqual([])
+    expect(lint(`const x = { a: f(1), b: {\n${lines(110)}} }\n`)).toEqual([])
+    expect(lint(`const x = y ? f(1) : {\n${lines(110)}}\n`)).toEqual([])
+    expect(lint(`describe('x', () => {\n${lines(160)}})\n`, 'src/base/thing.test.ts')).toEqual([])
+    expect(lint(`it('x', () => {\n${lines(150)}})\n`, 'src/base/thing.test.ts')).toEqual(['1 function-size'])
   })
 
   it('infers function names', () => {

@@ -2,6 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { argv } from 'node:process'
 import { pathToFileURL } from 'node:url'
+import { checkComplexityExemptions } from './tidy/complexity-exemptions.ts'
 import { checkNames } from './tidy/constant-naming.ts'
 import { checkFileName, checkStructure } from './tidy/function-length-and-docstrings.ts'
 import { checkImports, type DeclaredPackages } from './tidy/imports.ts'
@@ -13,6 +14,7 @@ import {
   checkSubjects,
   type TextFile,
 } from './tidy/markdown-checks.ts'
+import { checkPacking } from './tidy/packing.ts'
 import { checkPurity } from './tidy/purity.ts'
 import { checkCalls } from './tidy/restricted-calls.ts'
 import { checkRules } from './tidy/rule-id-references.ts'
@@ -55,12 +57,14 @@ export function tidy(files: readonly TextFile[], packages: DeclaredPackages): Fi
     ...checkRules(files, sources),
     ...checkTables(files, sources),
     ...checkAdrIndex(files),
+    ...checkComplexityExemptions(files),
   ]
   for (const source of sources) {
     findings.push(
       ...checkCalls(source),
       ...checkStructure(source),
       ...checkNames(source),
+      ...checkPacking(source),
       ...checkSubjects(source),
     )
   }

@@ -32,7 +32,8 @@ export async function measureClosedLoop(
   }
   const clients = Array.from({ length: concurrency }, (_none, index) => client(index))
   await new Promise((resolve) => setTimeout(resolve, WARM_UP_MS))
-  const [countBefore, startMs] = [count, performance.now()]
+  const countBefore = count
+  const startMs = performance.now()
   timesMs.length = 0
   await new Promise((resolve) => setTimeout(resolve, seconds * 1000))
   const responsesPerSecond = ((count - countBefore) / (performance.now() - startMs)) * 1000

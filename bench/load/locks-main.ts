@@ -137,7 +137,8 @@ async function measureHandOver(port: number, clients: number, seconds: number): 
   const startMs = performance.now()
   await sleep(seconds * 1_000)
   const perSecond = (timesMs.length * 1_000) / (performance.now() - startMs)
-  const [p50Ms, p99Ms] = [percentile(timesMs, 0.5), percentile(timesMs, 0.99)]
+  const p50Ms = percentile(timesMs, 0.5)
+  const p99Ms = percentile(timesMs, 0.99)
   isDone = true
   await Promise.all(all)
   return { perSecond, p50Ms, p99Ms }

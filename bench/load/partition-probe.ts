@@ -30,7 +30,9 @@ export class PartitionProbe {
       records: new Array(count).fill({ timestamp, key: null, value: Buffer.from('x') }),
     })
     const { responses } = await this.#connection.call('Produce', 9, {
-      ...{ transactionalId: null, acks: -1, timeoutMs: TIMEOUT_MS },
+      transactionalId: null,
+      acks: -1,
+      timeoutMs: TIMEOUT_MS,
       topicData: [
         { name: this.#topic, topicId: ZERO_UUID, partitionData: [{ index: this.#partition, records }] },
       ],
@@ -48,7 +50,10 @@ export class PartitionProbe {
       partitionMaxBytes: 1,
     }
     const { responses } = await this.#connection.call('Fetch', FETCH_VERSION, {
-      ...{ ...defaultFetchRequest(), maxWaitMs, minBytes: 1, maxBytes: 1 },
+      ...defaultFetchRequest(),
+      maxWaitMs,
+      minBytes: 1,
+      maxBytes: 1,
       topics: [{ topic: this.#topic, topicId: ZERO_UUID, partitions: [partition] }],
     })
     return Boolean((responses[0]?.partitions[0]?.records as Buffer | null)?.length)
@@ -60,7 +65,9 @@ export class PartitionProbe {
       { partitionIndex: this.#partition, currentLeaderEpoch: -1, timestamp: EARLIEST_LOCAL },
     ]
     const { topics } = await this.#connection.call('ListOffsets', 8, {
-      ...{ replicaId: -1, isolationLevel: 0, timeoutMs: 0 },
+      replicaId: -1,
+      isolationLevel: 0,
+      timeoutMs: 0,
       topics: [{ name: this.#topic, partitions }],
     })
     return topics[0]!.partitions[0]!.offset

@@ -20,7 +20,8 @@ import type { Plan, Suite, SuiteOutput } from './suite.ts'
 const TOPIC = 'orders'
 const WRITE = {
   ...({ mode: 'produce', topic: TOPIC, partitions: 1, connections: 1, inFlight: 16 } as const),
-  ...{ recordBytes: 1000, batchRecords: 100 },
+  recordBytes: 1000,
+  batchRecords: 100,
 }
 const READ = {
   ...({ mode: 'fetch', topic: TOPIC, partitions: 1, connections: 1, inFlight: 1 } as const),
@@ -102,7 +103,8 @@ async function measureUploads(
   /** Closes `count` more segments. The CPU time includes their upload. */
   async function fill(peer: RunningPeer, count: number) {
     await settleDisk()
-    const [before, cpuBefore] = [await recordObjects(bucket), peer.cpuSeconds()]
+    const before = await recordObjects(bucket)
+    const cpuBefore = peer.cpuSeconds()
     const batches = Math.ceil((count * segmentBytes) / BATCH_BYTES)
     const { bytes, seconds } = await runWireLoad({ ...WRITE, port: peer.port, batches })
     const producedMs = performance.now()
@@ -154,7 +156,9 @@ async function measureReads(
 ): Promise<Section> {
   plan.log('archive: reading with one consumer')
   const { objects, bytes } = await recordObjects(bucket)
-  const [ours, theirs, cpu]: [number[], number[], number[]] = [[], [], []]
+  const ours: number[] = []
+  const theirs: number[] = []
+  const cpu: number[] = []
   const consume = async () => {
     const outcome = await runWireLoad({ ...READ, port: peer.port, bytes, from: [0] })
     return outcome.bytes / 1e6 / outcome.seconds
@@ -227,7 +231,8 @@ async function measureLiveConsumer(plan: Plan, plain: RunningPeer, tiered: Runni
       for (const load of replays) await load.kill()
     }
   }
-  const [archive, local] = [await measure(tiered), await measure(plain)]
+  const archive = await measure(tiered)
+  const local = await measure(plain)
   return {
     title: `A live consumer during ${REPLAYS} replays`,
     reference: 'no replays',

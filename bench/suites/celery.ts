@@ -46,7 +46,8 @@ async function runCelery(plan: Plan): Promise<SuiteOutput> {
     for (let count = 0; count < plan.runs; count++) {
       for (const side of sides) {
         const { latenciesMs, ...rates } = await runLoad(plan, python, side, MEASURED)
-        const [p50, p99] = [percentile(latenciesMs, 0.5), percentile(latenciesMs, 0.99)]
+        const p50 = percentile(latenciesMs, 0.5)
+        const p99 = percentile(latenciesMs, 0.99)
         const figures = Object.entries({ ...rates, p50, p99 })
         for (const [name, value] of figures) samples.add(side.name, name, value)
         const summary = figures.map(([name, value]) => `${name} ${value.toFixed(1)}`).join(', ')

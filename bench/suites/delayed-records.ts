@@ -23,7 +23,9 @@ interface Workload {
   readonly writeMs: number
 }
 
-const [STEADY, STREAM, BURST] = ['steady', 'stream', 'burst']
+const STEADY = 'steady'
+const STREAM = 'stream'
+const BURST = 'burst'
 const STEADY_WORKLOAD = { what: STEADY, count: 5_000, spreadMs: 5_000 }
 /**
  * The burst of delayed jobs for third-party queues. It is smaller than Millrace's, because they reach their
@@ -39,7 +41,9 @@ const WORKER_CONCURRENCY = 100
 const RUNS_MAX = 3
 const LEAD_MS = 3_000
 const TIMEOUT_MS = 300_000
-const [BULLMQ, PG_BOSS, NATS] = ['BullMQ', 'pg-boss', 'NATS']
+const BULLMQ = 'BullMQ'
+const PG_BOSS = 'pg-boss'
+const NATS = 'NATS'
 
 /** Measures lateness and throughput of delayed records, and the cost of pending ones. */
 export const delayedSuite: Suite = { name: 'delayed', title: 'Delayed records', run: runDelayed }

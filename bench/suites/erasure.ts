@@ -59,17 +59,13 @@ async function erase(log: Log, keyCount: number): Promise<void> {
 
 function compact(log: Log): Promise<unknown> {
   return new LogCompactor(log).run({
-    ...{
-      ...UNTHROTTLED,
-      endOffset: log.batches.segments.active.baseOffset,
-      offsetMapBytesMax: 16 * 1024 * 1024,
-    },
-    ...{
-      nowMs: Date.now(),
-      deleteRetentionMs: null,
-      isLastOfProducer: () => false,
-      persistCleanedEnd: async () => {},
-    },
+    ...UNTHROTTLED,
+    endOffset: log.batches.segments.active.baseOffset,
+    offsetMapBytesMax: 16 * 1024 * 1024,
+    nowMs: Date.now(),
+    deleteRetentionMs: null,
+    isLastOfProducer: () => false,
+    persistCleanedEnd: async () => {},
   })
 }
 
@@ -160,7 +156,8 @@ async function measureLatency(plan: Plan): Promise<Section> {
         batches,
       })
     ).p99
-  const [ours, theirs]: [number[], number[]] = [[], []]
+  const ours: number[] = []
+  const theirs: number[] = []
   try {
     for (const topic of ['live', 'erased']) await peer.createTopic(topic, 1)
     await runWireLoad({

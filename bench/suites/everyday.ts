@@ -94,6 +94,7 @@ async function withLoad(
 
 async function compareWithKafka(plan: Plan, load: Load, disk: BlockDevice): Promise<Section[]> {
   const samples = new Samples()
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   await withPeers(plan, {}, async (peers) => {
     const sides = peers.map((peer) => ({ peer, name: peer.contender.name, topic: 'plain', configs: {} }))
     if (plan.hasReferences && peers[1] !== undefined)

@@ -59,7 +59,8 @@ export async function measureCommits({ scale, directory }: Plan, { url, programs
 /** Returns PostgreSQL's CPU use in percent of one core. A relay must be running, and no other client. */
 export async function measureIdleCpu({ scale }: Plan, { url, pid }: BenchDatabase) {
   const cpuPercent = async (durationMs: number): Promise<number> => {
-    const [startSeconds, startMs] = [cpuSecondsWithChildren(pid), performance.now()]
+    const startSeconds = cpuSecondsWithChildren(pid)
+    const startMs = performance.now()
     await sleep(durationMs * scale)
     return (100_000 * (cpuSecondsWithChildren(pid) - startSeconds)) / (performance.now() - startMs)
   }

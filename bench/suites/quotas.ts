@@ -131,7 +131,8 @@ async function measureCluster(plan: Plan, program: string, samples: Samples): Pr
       return new Child(program, [...args, ...properties({ 'client.id': clientId, 'linger.ms': '50' })])
     })
     await sleep(BURST_DRAIN_MS)
-    const [before, startMs] = [await countRecords(bootstrap, topic), performance.now()]
+    const before = await countRecords(bootstrap, topic)
+    const startMs = performance.now()
     await sleep(seconds * 1000)
     const bytes = ((await countRecords(bootstrap, topic)) - before) * CLUSTER_RECORD_BYTES
     samples.add('ours', CLUSTER, bytes / ((performance.now() - startMs) / 1000) / QUOTA)

@@ -100,7 +100,8 @@ async function measure(cluster: RunningCluster, plan: Plan, samples: Samples): P
   })
   const moveSeconds = (performance.now() - startMs) / 1000
   await measureBaseline()
-  const [during, baseline] = [meanRate(rates), meanRate(baselineRates)]
+  const during = meanRate(rates)
+  const baseline = meanRate(baselineRates)
   samples.add(BASELINE, 'throughput', baseline)
   samples.add(DURING_REASSIGNMENT, 'throughput', during)
   samples.add(DURING_REASSIGNMENT, 'move', moveSeconds)

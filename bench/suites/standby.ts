@@ -13,8 +13,12 @@ const SIZES_GB = [0.5, 5]
 const PARTITIONS = 16
 const WRITE = {
   mode: 'produce',
-  ...{ topic: 'orders', partitions: PARTITIONS, connections: 1, inFlight: 16 },
-  ...{ recordBytes: 1000, batchRecords: 100 },
+  topic: 'orders',
+  partitions: PARTITIONS,
+  connections: 1,
+  inFlight: 16,
+  recordBytes: 1000,
+  batchRecords: 100,
 } as const
 const BATCH_BYTES = WRITE.recordBytes * WRITE.batchRecords
 const LOAD_BYTES_PER_SECOND = 10e6

@@ -19,7 +19,8 @@ export async function withJitPercent<Result>(
 ): Promise<{ readonly result: Result; readonly jitPercent: number }> {
   const total = (secondsOf: (pid: number) => number): number =>
     pids.reduce((sum, pid) => sum + secondsOf(pid), 0)
-  const [compilerBefore, cpuBefore] = [total(compilerSeconds), total(cpuSeconds)]
+  const compilerBefore = total(compilerSeconds)
+  const cpuBefore = total(cpuSeconds)
   const result = await work()
   const compiler = total(compilerSeconds) - compilerBefore
   return { result, jitPercent: compiler > 0 ? (100 * compiler) / (total(cpuSeconds) - cpuBefore) : 0 }

@@ -17,7 +17,8 @@ const TIMEOUT_MS = 1_800_000
 export const webhookTenantsSuite: Suite = { name: 'webhook-tenants', title: 'Webhook tenants', run }
 
 async function run(plan: Plan): Promise<SuiteOutput> {
-  const [one, many]: [TenantsOutcome[], TenantsOutcome[]] = [[], []]
+  const one: TenantsOutcome[] = []
+  const many: TenantsOutcome[] = []
   const eventCount = Math.ceil(EVENTS * plan.scale)
   const tenantCount = Math.min(TENANTS, eventCount)
   for (let count = 0; count < Math.min(plan.runs, RUNS_MAX); count++) {

@@ -118,7 +118,8 @@ function latencies(samples: Samples): Section {
 }
 
 function isolation(samples: Samples): Section {
-  const [healthy, failing] = [samples.of('ours', 'healthy, p99'), samples.of('ours', 'failing, p99')]
+  const healthy = samples.of('ours', 'healthy, p99')
+  const failing = samples.of('ours', 'failing, p99')
   return {
     title: 'Isolation from failing webhooks',
     reference: 'all healthy',

@@ -25,6 +25,7 @@ const ID_FIELD = /^(index|partition|partitionIndex|(partition|broker|node|leader
  * Generates the statements that read a field. `target` is the left side of the assignment: `name` or `const
  * name`.
  */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 function readField(context: Context, name: string, field: AnyField, within: Range, target: string): string[] {
   const range = rangeOf(field, within)
   const test = field.tag === undefined ? condition(range, within) : 'true'

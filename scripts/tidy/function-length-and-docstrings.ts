@@ -50,7 +50,11 @@ function missingDocs(file: SourceFile): Finding[] {
     const name = match[5]!
     if (seen.has(name)) continue
     seen.add(name)
-    const commentEnd = file.comments.slice(0, match.index).trimEnd()
+    let commentEnd = file.comments.slice(0, match.index).trimEnd()
+    // A suppression must be on the line directly above the declaration, so it follows the doc comment.
+    const lastLineStart = commentEnd.lastIndexOf('\n') + 1
+    if (commentEnd.startsWith('// biome-ignore', lastLineStart))
+      commentEnd = commentEnd.slice(0, lastLineStart).trimEnd()
     const between = file.code.slice(commentEnd.length, match.index)
     if (commentEnd.endsWith('*/') && between.trim() === '') continue
     const line = lineOf(file.lineStarts, match.index)
@@ -145,6 +149,7 @@ function arrowName(code: string, open: number): string {
  * Finds the opening brace of the function whose parameters end at `from`. Returns null if there is no block
  * body.
  */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 function bodyAfter(
   code: string,
   from: number,

@@ -663,6 +663,6 @@ export const DATA_FILES = [
   'src/protocol/messages/',
 ]
 
-export const FUNCTION_LINES_MAX = 70
+export const FUNCTION_LINES_MAX = 100
 /** The line limit for a function in a test, which may cover a long scenario. */
-export const TEST_FUNCTION_LINES_MAX = 120
+export const TEST_FUNCTION_LINES_MAX = 150

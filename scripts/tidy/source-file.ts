@@ -83,6 +83,7 @@ function namesIn(statement: string): Pick<ImportLine, 'names' | 'isTypeOnly'> {
 const WORD_BEFORE_EXPRESSION =
   /(?:^|[^\w$.])(?:return|typeof|case|in|of|delete|void|throw|new|else|do|await|yield|instanceof)$/
 
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 function maskLiterals(text: string): { code: string; comments: string } {
   const literals: Span[] = []
   const comments: Span[] = []

@@ -27,6 +27,7 @@ export interface ArchiveReferences {
  * given. `headers` are oldest first. Damage that affects several backups is listed once.
  * @throws StoreError
  */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export async function checkArchiveReferences(
   repository: Repository,
   headers: readonly ManifestHeader[],

@@ -42,8 +42,17 @@ export class BackupDraft {
   /** Adds a partition without records, and discards any that it had. No pack may be unfinished. */
   reset({ topic, topicId, partition }: NamedPartition, startOffset: number, isCompacted: boolean): void {
     this.#partitions.set(partitionRefKey({ topicId, partition }), {
-      ...{ topic, topicId, partition, startOffset, endOffset: startOffset, leaderEpoch: 0, lastEpoch: -1 },
-      ...{ packOrderMin: this.#order, isBehind: false, checksum: isCompacted ? 0 : null, lastChecksum: 0 },
+      topic,
+      topicId,
+      partition,
+      startOffset,
+      endOffset: startOffset,
+      leaderEpoch: 0,
+      lastEpoch: -1,
+      packOrderMin: this.#order,
+      isBehind: false,
+      checksum: isCompacted ? 0 : null,
+      lastChecksum: 0,
     })
   }
 

@@ -331,7 +331,9 @@ class BackupRun {
     const nowMs = this.#options.environment.wallMs()
     const sequence = (this.#previous?.sequence ?? 0) + 1
     const backup = {
-      ...{ sequence, clusterId, takenAtMs },
+      sequence,
+      clusterId,
+      takenAtMs,
       repositoryId: this.#previous?.repositoryId ?? this.#options.environment.randomBytes(12).toString('hex'),
       partitionCount: partitions.length,
       newBytes: this.#progress.newBytes,

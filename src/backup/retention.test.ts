@@ -11,15 +11,14 @@ const NOW_MS = Date.parse('2026-12-24T12:00:00Z')
  */
 function retained(policy: Partial<BackupRetentionPolicy>, nowMs = NOW_MS): string[] {
   const heads = Array.from({ length: 4_800 }, (_, index) => ({
-    ...{
-      sequence: index + 1,
-      clusterId: 'c',
-      repositoryId: 'r',
-      partitionCount: 1,
-      byteLength: 1,
-      newBytes: 1,
-    },
-    ...{ behindCount: 0, behind: [] },
+    sequence: index + 1,
+    clusterId: 'c',
+    repositoryId: 'r',
+    partitionCount: 1,
+    byteLength: 1,
+    newBytes: 1,
+    behindCount: 0,
+    behind: [],
     takenAtMs: NOW_MS - (4_799 - index) * (HOUR_MS / 2),
   }))
   const expired = new Set(selectBackupsToPrune(heads, { ...NONE, ...policy }, nowMs))

@@ -21,6 +21,7 @@ interface ArchiveFacts {
  * the metadata of every backup.
  * @throws StoreError
  */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export async function trackDeletedTopics(
   store: ObjectStore,
   previous: BackupManifest | null,

@@ -2,11 +2,21 @@ import { isUtf8 } from 'node:buffer'
 import { getOrCreate } from './collections.ts'
 import type { JsonPath } from './json-path.ts'
 
-const [QUOTE, BACKSLASH, COMMA, COLON] = [0x22, 0x5c, 0x2c, 0x3a]
-const [OPENING_BRACE, OPENING_BRACKET] = [0x7b, 0x5b]
+const QUOTE = 0x22
+const BACKSLASH = 0x5c
+const COMMA = 0x2c
+const COLON = 0x3a
+const OPENING_BRACE = 0x7b
+const OPENING_BRACKET = 0x5b
 /** In ASCII, a closing brace or bracket is two codes after the opening one. */
 const CLOSER_OFFSET = 2
-const [PLUS, MINUS, DOT, ZERO, NINE, LOWER_E, LOWER_U] = [0x2b, 0x2d, 0x2e, 0x30, 0x39, 0x65, 0x75]
+const PLUS = 0x2b
+const MINUS = 0x2d
+const DOT = 0x2e
+const ZERO = 0x30
+const NINE = 0x39
+const LOWER_E = 0x65
+const LOWER_U = 0x75
 const LOWER_CASE_BIT = 0x20
 const ESCAPES = new Set(Buffer.from('"\\/bfnrt'))
 const HEX_DIGITS = new Set(Buffer.from('0123456789abcdefABCDEF'))

@@ -90,7 +90,8 @@ describe.each<[string, () => Setup]>([
   test('delivers all bytes in order in both directions', async () => {
     const setup = setUp()
     const { near, far } = await connectPair(setup)
-    const [nearReader, farReader] = [new RecordingReader(), new RecordingReader(5000)]
+    const nearReader = new RecordingReader()
+    const farReader = new RecordingReader(5000)
     near.start(nearReader)
     far.start(farReader)
     const bytes = pattern(100_000)
@@ -125,7 +126,8 @@ describe.each<[string, () => Setup]>([
   test('reports a close to the peer after all earlier bytes', async () => {
     const setup = setUp()
     const { near, far } = await connectPair(setup)
-    const [nearReader, farReader] = [new RecordingReader(), new RecordingReader()]
+    const nearReader = new RecordingReader()
+    const farReader = new RecordingReader()
     near.start(nearReader)
     far.start(farReader)
     near.write([pattern(3000)], () => near.destroy())
@@ -199,7 +201,8 @@ describe('in-memory network faults', () => {
 
   test('delays only one direction during a one-way partition', async () => {
     const { near, far } = await connectPair(setup)
-    const [nearReader, farReader] = [new RecordingReader(), new RecordingReader()]
+    const nearReader = new RecordingReader()
+    const farReader = new RecordingReader()
     near.start(nearReader)
     far.start(farReader)
     network.block('near', 'far')
@@ -228,7 +231,8 @@ describe('in-memory network faults', () => {
 
   test('resets connections on both sides', async () => {
     const { near, far } = await connectPair(setup)
-    const [nearReader, farReader] = [new RecordingReader(), new RecordingReader()]
+    const nearReader = new RecordingReader()
+    const farReader = new RecordingReader()
     near.start(nearReader)
     far.start(farReader)
     network.reset('far', 'near')
@@ -241,7 +245,8 @@ describe('in-memory network faults', () => {
 
   test('reports no close or error when a host loses power', async () => {
     const { near, far } = await connectPair(setup)
-    const [nearReader, farReader] = [new RecordingReader(), new RecordingReader()]
+    const nearReader = new RecordingReader()
+    const farReader = new RecordingReader()
     near.start(nearReader)
     far.start(farReader)
     network.powerOff('far')

@@ -14,6 +14,7 @@ const VARINT_BYTES_MAX = 10
  * Decodes the fields of a protobuf message in wire order, without copying. Skips fixed-size fields. Numbers
  * are exact up to 2^53. Returns null if the message is malformed or has more than `fieldsMax` fields.
  */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export function decodeProtobuf(message: Buffer, fieldsMax: number): readonly ProtobufField[] | null {
   const fields: ProtobufField[] = []
   const reader = new VarintReader(message)

@@ -8,6 +8,7 @@ export type Stopwatch = () => number
  * wall clock can be set back, so it returns the larger of the two durations.
  */
 export function startStopwatch(environment: Environment): Stopwatch {
-  const [monotonicMs, wallMs] = [environment.monotonicMs(), environment.wallMs()]
+  const monotonicMs = environment.monotonicMs()
+  const wallMs = environment.wallMs()
   return () => Math.max(environment.monotonicMs() - monotonicMs, environment.wallMs() - wallMs)
 }

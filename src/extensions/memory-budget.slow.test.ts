@@ -41,7 +41,8 @@ describe.each(Object.entries(STORES))('memory budget for %s', (kind, open) => {
   })
 
   it('loads a checkpoint that exceeds the budget and charges the original user', () => {
-    const [before, after] = [limitedMemory(BYTES), limitedMemory(BYTES / 10)]
+    const before = limitedMemory(BYTES)
+    const after = limitedMemory(BYTES / 10)
     const first = open(before, TIMER_QUEUE)
     const { count } = fill(first, 'ann')
     const next = open(after, TIMER_QUEUE)

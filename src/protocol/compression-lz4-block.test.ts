@@ -67,7 +67,8 @@ it('never loads the lz4 package, with its old LZ4 1.9.2, to decode', () => {
 })
 
 it('accepts no corrupted block in the fallback decoder that the preferred decoder rejects', () => {
-  const [preferred, fallback] = [loadBlockDecoder(), loadBlockDecoder(loadPackagesExcept('koffi'))]
+  const preferred = loadBlockDecoder()
+  const fallback = loadBlockDecoder(loadPackagesExcept('koffi'))
   const input = words(30)
   const valid = encode(input)
   let accepted = 0
@@ -75,7 +76,8 @@ it('accepts no corrupted block in the fallback decoder that the preferred decode
     const block = Buffer.from(valid.subarray(0, valid.length - randomBelow(2) * randomBelow(valid.length)))
     block[randomBelow(block.length)] = randomBelow(256)
     const capacity = input.length + randomBelow(20) - 5
-    const [expected, actual] = [Buffer.alloc(capacity), Buffer.alloc(capacity)]
+    const expected = Buffer.alloc(capacity)
+    const actual = Buffer.alloc(capacity)
     const bytes = fallback(block, actual)
     if (bytes < 0) continue
     accepted++

@@ -261,6 +261,7 @@ class FrameDecoder {
  * `historyStart`. Returns the number of bytes written, or -1 if the block is invalid or exceeds `capacity`.
  * Used for linked blocks, whose matches refer to earlier blocks that the native decoders do not see.
  */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export function decodeBlock(
   input: Buffer,
   start: number,

@@ -241,7 +241,8 @@ describe('zstd', () => {
     const native = nativeZstdDecoder()
     const decoders = [await loadWasmCodec(), ...(native === null ? [] : [wrapNativeDecoder(native)])]
     const frames = capturedBytes('frames')
-    const [sized, unsized] = [frames.get('zstd-sized')!, frames.get('zstd-unsized')!]
+    const sized = frames.get('zstd-sized')!
+    const unsized = frames.get('zstd-unsized')!
     const corrupted = Buffer.from(unsized)
     corrupted[corrupted.length >> 1]! ^= 1
     for (const decoder of decoders) {

@@ -182,6 +182,7 @@ export function decompressRecords(
  * field, the loop checks that the shortest encoding of the remaining fields fits, so reading two bytes is
  * always in bounds.
  */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export function validateUncompressedRecords(
   batch: Buffer,
   bytes: Buffer,

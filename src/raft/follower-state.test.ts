@@ -9,8 +9,14 @@ it('a follower that restarted on a full disk requests only the entries it reject
   const end = { term: 1, minor: 0, offset: 100 }
   let isDiskFull = true
   const log: ReplicatedLog = {
-    ...{ marks: new Marks([mark]), startOffset: 0, endOffset: 100, durablePosition: () => end, claim: end },
-    ...{ isTruncating: false, isYieldingLeadership: false, hasUnreadableEntries: false },
+    marks: new Marks([mark]),
+    startOffset: 0,
+    endOffset: 100,
+    durablePosition: () => end,
+    claim: end,
+    isTruncating: false,
+    isYieldingLeadership: false,
+    hasUnreadableEntries: false,
     get isRejecting() {
       return isDiskFull
     },
@@ -19,7 +25,12 @@ it('a follower that restarted on a full disk requests only the entries it reject
   const follower = new FollowerState('2', log, 2, '1', start)
   const append: AppendEntries = {
     type: 'append',
-    ...{ from: '1', to: '2', term: 2, previous: end, commit: start, startOffset: 0 },
+    from: '1',
+    to: '2',
+    term: 2,
+    previous: end,
+    commit: start,
+    startOffset: 0,
     entries: [{ type: 'mark', mark: { ...mark, term: 2, startOffset: 100 } }],
   }
   expect(follower.handleAppend(append, start)).toBeNull()

@@ -16,7 +16,8 @@ function voter(self: string): RaftGroup {
 
 /** Both voters time out simultaneously, and receive each other's pre-vote request before the response. */
 function simultaneousPreVotes(): readonly [RaftGroup, RaftGroup] {
-  const [first, second] = [voter('1.0'), voter('2.0')]
+  const first = voter('1.0')
+  const second = voter('2.0')
   first.campaign()
   second.campaign()
   for (let round = 0; round < 2; round++) {

@@ -88,10 +88,12 @@ it.skipIf(findVenvPython().missing)(
     const untilFinished = (count: number) =>
       eventually(() => expect(countFinished()).toBeGreaterThanOrEqual(count))
 
-    let [overlapCount, workerKillCount] = [0, 0]
+    let overlapCount = 0
+    let workerKillCount = 0
     for (let round = 0; round < KILL_COUNT; round++) {
       const [start = 0, end = 0] = [round, round + 1].map((at) => Math.round((at * LATE_COUNT) / KILL_COUNT))
-      const [victim, leader] = [VICTIMS[round % VICTIMS.length]!, await findLeader()]
+      const victim = VICTIMS[round % VICTIMS.length]!
+      const leader = await findLeader()
       const finishedBefore = countFinished()
       publisher.writeLine(`${start} ${end}`)
       await untilPublished(start + 50)
@@ -121,11 +123,10 @@ it.skipIf(findVenvPython().missing)(
         expect(counts).toMatchObject({ waiting: 0, delayed: 0, running: 0, cancelled: 0 })
         return { completed: counts['completed']!, failed: counts['failed']! }
       })
-    const [late, early] = [await countsOf('late'), await countsOf('early')]
-    const [earlyStarts, earlyEnds] = [
-      readEvents(directory, 'start early'),
-      readEvents(directory, 'end early'),
-    ]
+    const late = await countsOf('late')
+    const early = await countsOf('early')
+    const earlyStarts = readEvents(directory, 'start early')
+    const earlyEnds = readEvents(directory, 'end early')
     const lateRepeatCount = repeatsIn(readEvents(directory, 'start late'))
     console.log(
       `${overlapCount} of ${KILL_COUNT} kills hit while tasks were being published and run\n` +

@@ -40,6 +40,7 @@ async function startSmtpSink() {
     reply('220 ready')
     createInterface({ input: socket, crlfDelay: Number.POSITIVE_INFINITY })
       .on('error', () => {})
+      // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
       .on('line', (line) => {
         if (message === null) {
           if (/^data$/i.test(line)) message = ''
@@ -63,7 +64,8 @@ async function startPretix(celery: { brokerUrl: string; resultBackend: string },
   const bin = await installPython('pretix', PACKAGES)
   const postgres = await Postgres.start({ fsync: 'off' })
   onTestFinished(() => postgres.stop())
-  const [directory, address] = [testDirectory(), `127.0.0.1:${(await freePorts(1))[0]}`]
+  const directory = testDirectory()
+  const address = `127.0.0.1:${(await freePorts(1))[0]}`
   const config = `
 [pretix]
 url=http://${address}
@@ -89,7 +91,8 @@ backend=${celery.resultBackend}`
     DJANGO_SETTINGS_MODULE: 'site_settings',
     PRETIX_CONFIG_FILE: 'pretix.cfg',
   }
-  const [python, options] = [join(bin, 'python'), { directory, environment, timeoutMs: 900_000 }]
+  const python = join(bin, 'python')
+  const options = { directory, environment, timeoutMs: 900_000 }
   await run(python, ['-m', 'pretix', 'migrate'], options)
   const { stdout } = await run(python, [join(packageRoot, 'test/celery/pretix-shop.py')], options)
   const web = new Child(python, ['-m', 'pretix', 'runserver', '--noreload', address], options)
@@ -137,7 +140,8 @@ it.skipIf(findVenvPython().missing || findPostgres().missing)(
     const smtp = await startSmtpSink()
     const { url, callApi, startWorker } = await startPretix(broker, smtp.port)
 
-    const [pollCart, pollSoldOutCart] = [await addToCart(url, 1), await addToCart(url, 2)]
+    const pollCart = await addToCart(url, 1)
+    const pollSoldOutCart = await addToCart(url, 2)
     const { code } = (await (await callApi(`${API}/orders/`, ORDER)).json()) as { code: string }
     const exportRun = await callApi(`${API}/exporters/orderlist/run/`, { _format: 'orders:default' })
     const { download } = (await exportRun.json()) as { download: string }

@@ -55,7 +55,8 @@ test('explains the lag of a group without members, and resets and deletes its of
 })
 
 test('diagnoses an active group, and resets it once its consumer has left', async () => {
-  const [groupId, topic] = ['fraud-check', 'payments']
+  const groupId = 'fraud-check'
+  const topic = 'payments'
   await createConsumedTopic(kafka, topic, { [groupId]: 3 }, { partitions: 1 })
   const options = { groupId, topics: [topic], sessionTimeoutMs: 300_000 }
   const member = new GroupMember(kafka, options)

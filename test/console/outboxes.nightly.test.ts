@@ -14,7 +14,8 @@ test('shows a dead relay, the reasons for rejected rows and unknown values, and 
   const api = await AdminApi.start({ services: BUILT_IN_SERVICES, dependencies: { environment } })
   onTestFinished(() => api.stop())
   const call = (method: string, path: string, body: object) => api.call(method, `/v1/${path}`, body)
-  const [dead, live] = [fakeRelay(call, ID), fakeRelay(call, 'outbox-live')]
+  const dead = fakeRelay(call, ID)
+  const live = fakeRelay(call, 'outbox-live')
   await dead.contact()
   const rejections = [
     { error: 'queue emails does not exist', rows: 1_200 },

@@ -206,7 +206,8 @@ test('shows the brand in cross-site frames without storage, and only to the list
     Object.defineProperty(window, name, { get() { throw new DOMException('denied', 'SecurityError') } })`)
   await page.goto(origin)
   const frameAt = (index: number) => page.locator('iframe').nth(index).contentFrame()
-  const [acme, globex] = [frameAt(0), frameAt(1)]
+  const acme = frameAt(0)
+  const globex = frameAt(1)
   await acme.getByText(`Shop $' ${MARKUP} webhooks`).waitFor()
   await acme.locator('img').evaluate((image) => image.decode())
   await acme.getByRole('button', { name: 'Add endpoint' }).press('Enter')

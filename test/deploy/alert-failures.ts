@@ -225,7 +225,8 @@ export const FAILURES: readonly Failure[] = [
     name: 'the source of a link deletes records that were not copied',
     alerts: ['MirrorStopped'],
     async record() {
-      const [source, target] = [await LinkedCluster.start(), await LinkedCluster.start()]
+      const source = await LinkedCluster.start()
+      const target = await LinkedCluster.start()
       await source.create('t', 1)
       await target.mirror(source)
       const before = await scrapeOf(target.api.brokers[0]!)

@@ -247,7 +247,8 @@ class CounterModel {
 
   /** Enables time windows for a random counter. */
   enableWindows(): void {
-    const [namespace, name] = [this.#random.pick(NAMESPACES), this.#random.pick(NAMES)]
+    const namespace = this.#random.pick(NAMESPACES)
+    const name = this.#random.pick(NAMES)
     this.#apply(this.#machine.decide({ kind: 'track-windows', namespace, name }, 1, this.#context))
     const key = `${namespace}/${name}`
     if (!this.#sums.has(key) || this.#timedSums.has(key)) return
@@ -294,7 +295,8 @@ class CounterModel {
 
   /** Applies random settings to a random namespace. */
   configure(): void {
-    const [namespace, settings] = [this.#random.pick(NAMESPACES), this.#random.pick(SETTINGS)]
+    const namespace = this.#random.pick(NAMESPACES)
+    const settings = this.#random.pick(SETTINGS)
     this.#apply(this.#machine.decide({ kind: 'configure', namespace, config: settings }, 1, this.#context))
     this.#settings.set(namespace, settings)
   }
@@ -339,6 +341,7 @@ class CounterModel {
   }
 
   /** Applies a change to the reference model, and returns the expected result. */
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   #applyToModel(namespace: string, change: CounterChange, atMs = this.#context.wallMs): string {
     const key = `${namespace}/${change.name}`
     if (this.#expiriesMs.get(key)! <= this.#context.wallMs) this.#delete(key)

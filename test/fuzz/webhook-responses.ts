@@ -107,7 +107,8 @@ export class WebhookResponsesTarget implements FuzzTarget {
   }
 
   async close(): Promise<void> {
-    const [receiver, fixture] = [this.#receiver, this.#fixture]
+    const receiver = this.#receiver
+    const fixture = this.#fixture
     this.#receiver = null
     this.#fixture = null
     await fixture?.sender.close()

@@ -19,7 +19,9 @@ const page = readFileSync(join(packageRoot, 'docs/guides/connect.md'), 'utf8')
 const [, expected] = /^```text\n(.*?)^```/ms.exec(page)!
 const [, createTopic] = /^millrace (topic create .*)$/m.exec(page)!
 const python = findPythonWith('confluent_kafka', 'python3-confluent-kafka')
-const [java, go, kcat] = [findJava(), findGo(), findKcat()]
+const java = findJava()
+const go = findGo()
+const kcat = findKcat()
 /** The test timeout. A first run downloads the client library, and for Go also compiles it. */
 const COLD_MS = 240_000
 // Inside the package, so that Node finds kafkajs.

@@ -98,7 +98,8 @@ it.skipIf(kcat.missing)(
       'deliver-after=PT0.2S',
     ]
     await run('bash', ['-ec', `printf 'a:1\\nb:1\\nc:1\\nd:1\\n' | ${args.join(' ')}`])
-    const [written, received] = [await consume(delayTopic, 4), await consume(topic, 4)]
+    const written = await consume(delayTopic, 4)
+    const received = await consume(topic, 4)
     const keyPartitions = (messages: readonly ReceivedMessage[]) =>
       messages.map(({ key, partition }) => `${key} ${partition}`).sort()
     expect(keyPartitions(received)).toEqual(keyPartitions(written))

@@ -45,7 +45,8 @@ it.skipIf(findGo().missing)(
       ...module,
       timeoutMs: WAIT_MS,
     })
-    const [ports, peerPorts] = [await freePorts(3), await freePorts(3)]
+    const ports = await freePorts(3)
+    const peerPorts = await freePorts(3)
     const hosts = ports.map((port, index) => ({ host: '127.0.0.1', port, peerPort: peerPorts[index]! }))
     const settings = { 'offsets.topic.num.partitions': '3', 'leader.imbalance.check.interval.seconds': '1' }
     const cluster = new BrokerCluster({ directory, hosts, settings, readyMs: WAIT_MS })

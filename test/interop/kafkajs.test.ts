@@ -204,7 +204,8 @@ describe('kafkajs', () => {
 
   it('gets a latest offset that includes every record acknowledged with acks=1', async () => {
     const topic = await newTopic(1)
-    const [admin, producer] = [kafka.admin(), newProducer()]
+    const admin = kafka.admin()
+    const producer = newProducer()
     await Promise.all([admin.connect(), producer.connect()])
     for (let count = 1; count <= 30; count++) {
       await producer.send({ topic, acks: 1, messages: [{ value: 'v' }] })

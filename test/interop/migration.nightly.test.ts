@@ -30,7 +30,10 @@ const java = findJava()
 const go = findGo()
 const WAIT_MS = 150_000
 /** The size of the input when the link is added, the applications stop, the link is promoted, and in the end. */
-const [LINKED, STOPPED, PROMOTED, TOTAL] = [600, 1200, 1600, 2000]
+const LINKED = 600
+const STOPPED = 1200
+const PROMOTED = 1600
+const TOTAL = 2000
 /** How much of the input the consumer and the pipeline process on Kafka. */
 const PARTIAL = 800
 const NUMBERS = Array.from({ length: TOTAL }, (_, number) => number)

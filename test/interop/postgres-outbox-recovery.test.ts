@@ -144,10 +144,8 @@ test('recognizes applied rows after a failover that reuses their IDs, also in a 
 test('continues on a current replica at the same address, but not on a copy of the files at another', async (context) => {
   const primary = await ownServer(context)
   const { broker, outbox } = await setUp(context, primary)
-  const [copy, replica] = [
-    await ownServer(context, primary.copy()),
-    await ownServer(context, primary.replica()),
-  ]
+  const copy = await ownServer(context, primary.copy())
+  const replica = await ownServer(context, primary.replica())
   const on = (server: Postgres) => openOutbox(context, server, outbox.database, broker.http)
   await logged((await on(copy)).startRelay(), /stopped: this database may be a copy of 127/)
   await logged((await on(replica)).startRelay(), /read-only replica/)
@@ -236,7 +234,8 @@ test('continues with the new ID of an outbox that is dropped and created again',
 
 /** Starts a proxy for the broker that holds back the response to the first batch with rows until `release`. */
 async function holdFirstBatch({ onTestFinished }: TestContext, broker: OutboxBroker) {
-  const [applied, released] = [deferred<void>(), deferred<void>()]
+  const applied = deferred<void>()
+  const released = deferred<void>()
   const proxy = createServer(async (request, response) => {
     const body = await text(request).catch(() => '')
     const init = { method: request.method!, headers: { 'content-type': 'application/json' }, body }

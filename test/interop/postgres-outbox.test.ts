@@ -176,7 +176,8 @@ test('logs why PostgreSQL ended its session, and reconnects', async (context) =>
 
 test('applies a transaction that commits late, and none that rolls back', async (context) => {
   const { broker, startRelay, connect, insert, expectRows } = await setUp(context)
-  const [late, aborted] = [await connect(), await connect()]
+  const late = await connect()
+  const aborted = await connect()
   for (const [index, session] of [late, aborted].entries()) {
     await session.query('BEGIN')
     await insert(eachKind(4 * index), session)

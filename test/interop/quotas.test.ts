@@ -18,7 +18,8 @@ describe.skipIf(python.missing)(`quotas with ${python.title}`, () => {
   })
 
   it('throttle a producer without losing records', async () => {
-    const [topic, clientId] = [uniqueName('quotas'), uniqueName('client')]
+    const topic = uniqueName('quotas')
+    const clientId = uniqueName('client')
     await createTopic(broker.bootstrap, topic, 1)
     const port = Number(broker.bootstrap.split(':').at(-1))
     // The burst allowance is eleven seconds of quota. The excess causes a throttle of at least 100 ms.

@@ -20,7 +20,8 @@ const confluent = findPythonWith('confluent_kafka', 'python3-confluent-kafka')
 
 describe.skipIf(confluent.missing)(`transactions with ${confluent.title}`, () => {
   it('G10, E11: consume-transform-produce is atomic and exactly-once', async () => {
-    const [source, target] = [uniqueName('source'), uniqueName('target')]
+    const source = uniqueName('source')
+    const target = uniqueName('target')
     for (const topic of [source, target]) await createTopic(broker.bootstrap, topic, 1)
     const args = [
       clientProgram('confluent-transactions.py'),

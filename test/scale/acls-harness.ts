@@ -29,8 +29,13 @@ const KINDS: Readonly<Record<string, (index: number) => Partial<AclBinding>>> = 
 
 function ruleOf(change: Partial<AclBinding>): AclBinding {
   return {
-    ...{ type: 'topic', pattern: 'literal', name: 'orders', principal: 'User:alice', host: '*' },
-    ...{ operation: 'read', permission: 'allow' },
+    type: 'topic',
+    pattern: 'literal',
+    name: 'orders',
+    principal: 'User:alice',
+    host: '*',
+    operation: 'read',
+    permission: 'allow',
     ...change,
   } as AclBinding
 }

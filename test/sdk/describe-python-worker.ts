@@ -17,7 +17,8 @@ let queueCount = 0
 
 /** Starts a worker with its own queue and directory. */
 async function start({ onTestFinished }: TestContext, ...args: string[]) {
-  const [name, directory] = [`queue-${queueCount++}`, testDirectory()]
+  const name = `queue-${queueCount++}`
+  const directory = testDirectory()
   const queue = `/v1/queues/${name}`
   await broker.send(`PUT ${queue}`, {})
   const environment = {
@@ -142,7 +143,8 @@ function testStops(): void {
 
   it('stops tasks that are cancelled or lose their lease', async (context) => {
     const { worker, queue, enqueue, ended, tracked } = await start(context, '--lease', '3', '-c', '2')
-    const [cancelled, deleted] = [await enqueue('hang_async'), await enqueue('hang')]
+    const cancelled = await enqueue('hang_async')
+    const deleted = await enqueue('hang')
     await worker.waitFor('stdout', /started.*started/s)
     await broker.send(`POST ${queue}/jobs/${cancelled}/cancel`)
     await broker.send(`DELETE ${queue}/jobs/${deleted}`)

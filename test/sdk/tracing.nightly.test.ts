@@ -113,7 +113,8 @@ function formatTree(spans: readonly ReceivedSpan[], parentId = '', indent = ''):
     ])
 }
 
-const [java, python] = [findJava(), findPythonWith('ensurepip', 'python3-venv')]
+const java = findJava()
+const python = findPythonWith('ensurepip', 'python3-venv')
 const directory = testDirectory()
 const runTool = (command: string, ...args: string[]) =>
   run(command, args, {

@@ -59,7 +59,8 @@ it.skipIf(findVenvPython().missing)(
   { timeout: 1_200_000 },
   async () => {
     const bin = await installPython('wagtail', PACKAGES)
-    const [broker, cache] = [await startHttpBroker(), await WebhookReceiver.open()]
+    const broker = await startHttpBroker()
+    const cache = await WebhookReceiver.open()
     onTestFinished(broker.kill)
     onTestFinished(() => cache.close())
     const directory = testDirectory()

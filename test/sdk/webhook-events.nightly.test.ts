@@ -23,7 +23,9 @@ it('stores each event once while leaders are killed and partitions are added', a
   onTestFinished(() => client.close())
   const sendEvent = (id: number) =>
     client.webhooks.send({
-      ...{ tenant: `tenant-${id % 11}`, type: 'counted', payload: id },
+      tenant: `tenant-${id % 11}`,
+      type: 'counted',
+      payload: id,
       idempotencyKey: id % 2 === 0 ? `event-${id}` : undefined,
     })
 

@@ -135,7 +135,9 @@ class Recovery {
     if (resumed === null) for (const note of describeSources(topic, backups, history)) log(note)
     else log(`resuming the recovery into ${target.name}`)
     const plan = resumed?.plan ?? {
-      ...{ request, topicId: backups.topicId, erasuresDigest: digestOfErasures(erasures) },
+      request,
+      topicId: backups.topicId,
+      erasuresDigest: digestOfErasures(erasures),
       // A later backup must not become the one before this time.
       atMs: Math.max(
         0,
@@ -152,8 +154,13 @@ class Recovery {
     log(describeErasures(target.name, plan.erasuresDigest, erasures, erasuresAfter))
     const partitions = progress.map(
       ({ start, offset, missing, ending, openTransactionCount, conflict }, partition) => ({
-        ...{ partition, from: start, to: offset, missing },
-        ...{ ending, openTransactionCount, conflict },
+        partition,
+        from: start,
+        to: offset,
+        missing,
+        ending,
+        openTransactionCount,
+        conflict,
       }),
     )
     const { configs } = history
@@ -180,7 +187,13 @@ class Recovery {
       ({ start, forks, conflict, isEndKnown, ...found }, partition): PartitionProgress => {
         const { end, deletedCount, uncommitted } = scanned[partition]!
         return {
-          ...{ start, offset: start, end, missing: [], deletedCount, forks, conflict },
+          start,
+          offset: start,
+          end,
+          missing: [],
+          deletedCount,
+          forks,
+          conflict,
           ending: end < found.end ? 'timestamp' : isEndKnown ? 'backup' : 'unknown',
           openTransactionCount: uncommitted.undecidedCount,
           lastDigest: digests[partition] ?? null,
@@ -202,7 +215,8 @@ class Recovery {
     const scanned = await this.#scan(history, ranges, Number.POSITIVE_INFINITY)
     const digests = await history.lastDigests(progress)
     for (const [partition, state] of progress.entries()) {
-      const [{ deletedCount }, digest] = [scanned[partition]!, digests[partition]]
+      const { deletedCount } = scanned[partition]!
+      const digest = digests[partition]
       if (
         state.offset < state.end &&
         digest !== null &&
@@ -253,7 +267,9 @@ class Recovery {
       return latest[partition]!.erased
     }
     const committed = cursors.map(({ offset }) => offset)
-    let [records, byteLength, committing] = [[] as ConsumedRecord[], 0, Promise.resolve()]
+    let records = [] as ConsumedRecord[]
+    let byteLength = 0
+    let committing = Promise.resolve()
     const commit = async (): Promise<void> => {
       await committing
       const moved = [...cursors.entries()].filter(([index, { offset }]) => offset > committed[index]!)
@@ -305,7 +321,9 @@ class Recovery {
   ) {
     const { name } = this.#options.target
     const offsets = Array.from(cursors, ([partition, progress]) => ({
-      ...{ topic: name, partition, offset: progress.offset },
+      topic: name,
+      partition,
+      offset: progress.offset,
       metadata: encodeProgress(plan, progress),
     }))
     const results = await Promise.allSettled(records.map((record) => this.#producer.send(name, record)))

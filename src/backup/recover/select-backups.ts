@@ -94,7 +94,10 @@ export async function selectBackups(
   })
   const isGone = goneMs !== null && untilMs >= lastTimeOf(goneMs) && position === backups.length - 1
   return {
-    ...{ topicId, before, hasEarlier: older.length > 0, others: others.reverse() },
+    topicId,
+    before,
+    hasEarlier: older.length > 0,
+    others: others.reverse(),
     later: await repository.read(laterBackupsOf(chosen, position)),
     folders: folders.filter((folder) => folder.topicId === topicId),
     earlier: () => readUnpruned(repository, older.toReversed(), onCorrupt),

@@ -136,6 +136,7 @@ async function* readBackup(
 }
 
 /** Advances the cursor, at most to the next offset at which other sources apply. */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 async function* readArchive(options: ReadOptions, read: PartitionRead): AsyncGenerator<HistoryItem> {
   const { partition, cursor, sources, deleted } = read
   const { offset } = cursor
@@ -192,7 +193,8 @@ async function* readObjects(
 
 /** Moves a cursor towards `offset`. Returns the range that it has passed, or null if it has not moved. */
 function advance(cursor: Cursor, offset: number): OffsetRange | null {
-  const [from, to] = [cursor.offset, Math.min(offset, cursor.end)]
+  const from = cursor.offset
+  const to = Math.min(offset, cursor.end)
   if (to <= from) return null
   cursor.offset = to
   return { from, to }

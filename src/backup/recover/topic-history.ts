@@ -62,6 +62,7 @@ export class TopicHistory {
    * Joins the sources of each partition. A resumed recovery passes the `forks` of its first run.
    * @throws StoreError
    */
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   static async open(
     options: ReadOptions,
     selected: SelectedBackups,
@@ -236,13 +237,18 @@ class PartitionJoin {
 
   /** `isAtBackup` is true if the requested time is exactly that of the backup before it. */
   finish(isAtBackup: boolean): PartitionHistory {
-    const [sources, start] = [this.#sources, this.#start]
+    const sources = this.#sources
+    const start = this.#start
     const copiedEnd = Math.max(start, this.#copiedEnd)
     const isExact = isAtBackup && this.#base?.isBehind !== true
     const knownEnd = isExact ? copiedEnd : this.#knownEnd
     const backedUp = sources.filter(({ kind }) => kind === 'backup').map(({ from }) => from)
     return {
-      ...{ sources, start, copiedEnd, forks: this.#forks, conflict: isExact ? null : this.#conflict },
+      sources,
+      start,
+      copiedEnd,
+      forks: this.#forks,
+      conflict: isExact ? null : this.#conflict,
       deleted: { from: this.#base?.startOffset ?? 0, to: this.#deletedEnd },
       scanStart: Math.min(copiedEnd, ...backedUp),
       end: Math.max(start, knownEnd ?? endOf(sources)),

@@ -8,18 +8,22 @@ import type { ObjectStore } from '../../storage/objects/object-store.ts'
 import type { BackupManifest } from './manifest.ts'
 import { Repository } from './repository.ts'
 
-const [OLD, NEW, THIRD] = [randomBytes(32), randomBytes(32), randomBytes(32)]
+const OLD = randomBytes(32)
+const NEW = randomBytes(32)
+const THIRD = randomBytes(32)
 const BACKUP: BackupManifest = {
-  ...{
-    sequence: 1,
-    clusterId: 'cluster',
-    repositoryId: 'repository',
-    takenAtMs: 1,
-    sweep: { atMs: 1, spentBytes: [0, 0, 0] },
-    partitionCount: 0,
-    byteLength: 0,
-  },
-  ...{ newBytes: 0, behindCount: 0, behind: [], partitions: [], packs: [] },
+  sequence: 1,
+  clusterId: 'cluster',
+  repositoryId: 'repository',
+  takenAtMs: 1,
+  sweep: { atMs: 1, spentBytes: [0, 0, 0] },
+  partitionCount: 0,
+  byteLength: 0,
+  newBytes: 0,
+  behindCount: 0,
+  behind: [],
+  partitions: [],
+  packs: [],
 }
 
 const open = (store: ObjectStore, key: Buffer | null, isForBackup = false) =>
@@ -67,7 +71,8 @@ it('does not report a backup as stored after the wrapped key was deleted', async
 })
 
 it("does not rotate to another repository's data key", async () => {
-  const [store, other] = [await withBackup(OLD), await withBackup(OLD)]
+  const store = await withBackup(OLD)
+  const other = await withBackup(OLD)
   for (const name of await listWrappedKeys(other)) await store.put(name, await other.get(name, 0, 1_000))
   await expect(rotateKey(store, OLD, NEW, randomBytes)).rejects.toThrow('more than one repository')
 })

@@ -217,7 +217,8 @@ class PlannedSwitch {
   async #checkDiskSpace(): Promise<string | null> {
     const { fileSystem, path, repository } = this.#options
     const { sequence, newBytes } = await newestBackup(repository)
-    const [freeBytes, totalBytes] = [await fileSystem.freeBytes(path), await fileSystem.totalBytes(path)]
+    const freeBytes = await fileSystem.freeBytes(path)
+    const totalBytes = await fileSystem.totalBytes(path)
     const reservedBytes = criticalSpaceBytes(totalBytes, BrokerOptions.from({}).diskSpaceLimits)
     const neededBytes =
       reservedBytes + DISK_HEADROOM_BYTES + (sequence === 1 ? 0 : PENDING_BACKUPS * newBytes)

@@ -196,7 +196,10 @@ export class Restore {
   async open(): Promise<void> {
     await this.#loadProgress()
     this.directory = await DataDirectory.open({
-      ...{ ...this.#target, nodeId: this.progress.nodeId, clusterId: null, isRestore: true },
+      ...this.#target,
+      nodeId: this.progress.nodeId,
+      clusterId: null,
+      isRestore: true,
       tailCache: new TailCache(TAIL_CACHE_BYTES),
       configOf: (topic) => this.#configOf(topic),
       hooksOf: () => {
@@ -272,7 +275,10 @@ export class Restore {
   async #createLog(entry: ManifestPartition): Promise<RestoredLog> {
     const { topic, partition, startOffset, checksum } = entry
     const log = await this.directory!.createPartition({
-      ...{ topic, partition, replicaId: this.#self, voters: [this.#self] },
+      topic,
+      partition,
+      replicaId: this.#self,
+      voters: [this.#self],
       topicId: uuidFromString(entry.topicId)!,
     })
     return this.#track(log, { ...entry, endOffset: startOffset, checksum: checksum === null ? null : 0 })

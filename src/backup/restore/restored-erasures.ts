@@ -86,7 +86,9 @@ export function restoreErasures(
     })
     return { ...erasure, topics: topics.filter((topic) => isRepeated(erasure, topic)) }
   })
-  let [count, length, skipped] = [0, 0, Math.max(0, linked.length - LINKED_MAX)]
+  let count = 0
+  let length = 0
+  let skipped = Math.max(0, linked.length - LINKED_MAX)
   for (const erasure of merge(later.filter(({ topics }) => topics.length > 0))) {
     const configs = erasure.topics.flatMap((topic) => imageOf(topic)?.configs ?? [])
     const newLength = length + JSON.stringify(erasure).length

@@ -18,16 +18,14 @@ function restoreMetadata(events: readonly MetadataEvent[]): MetadataState {
 
 it('drops broker metadata, and resets topics to default replication unless a factor of 1 was explicit', () => {
   const broker = {
-    ...{
-      id: 2,
-      incarnation: OLD,
-      epoch: 7,
-      rack: null,
-      endpoints: [],
-      peerAddress: null,
-      isFenced: false,
-      features: [],
-    },
+    id: 2,
+    incarnation: OLD,
+    epoch: 7,
+    rack: null,
+    endpoints: [],
+    peerAddress: null,
+    isFenced: false,
+    features: [],
     directoryId: OLD,
   }
   const topic = (
@@ -36,13 +34,18 @@ it('drops broker metadata, and resets topics to default replication unless a fac
     replicas: number,
     hasDefaultReplication: boolean,
   ): MetadataEvent => ({
-    ...{ kind: 'topic-created', name, id: uuidFromRandom(Buffer.alloc(16, id)), internal: false },
+    kind: 'topic-created',
+    name,
+    id: uuidFromRandom(Buffer.alloc(16, id)),
+    internal: false,
     replicaIds: [[1, 2, 3].slice(0, replicas).map((node) => replicaIdOf(node, OLD, 0))],
     configs: [['retention.ms', '5']],
     hasDefaultReplication,
   })
   const configs = (resource: 'broker' | 'access' | 'group', name: string): MetadataEvent => ({
-    ...{ kind: 'configs-changed', resource, name },
+    kind: 'configs-changed',
+    resource,
+    name,
     changes: [['a', 'b']],
   })
   const state = restoreMetadata([

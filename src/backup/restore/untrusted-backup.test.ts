@@ -48,8 +48,14 @@ async function restoreForged(forgery: Forgery): Promise<MemoryFileSystem> {
   const metadata = { topic: METADATA_TOPIC, topicId: uuidToString(METADATA_TOPIC_ID), ...range }
   const orders = { topic: 'orders', topicId: uuidToString(TOPIC_ID), ...range }
   const created = metadataEventCodec.encode({
-    ...{ kind: 'topic-created', name: 'orders', id: TOPIC_ID, internal: false, replicaIds: [[replicaOn(1)]] },
-    ...{ configs: [], hasDefaultReplication: true, ...forgery.topic },
+    kind: 'topic-created',
+    name: 'orders',
+    id: TOPIC_ID,
+    internal: false,
+    replicaIds: [[replicaOn(1)]],
+    configs: [],
+    hasDefaultReplication: true,
+    ...forgery.topic,
   })
   const packs: PackRef[] = []
   for (const [kind, partition, bytes] of [
@@ -66,15 +72,16 @@ async function restoreForged(forgery: Forgery): Promise<MemoryFileSystem> {
     packs.push(await writer.finish())
   }
   const backup = {
-    ...{
-      sequence: 1,
-      clusterId: 'cluster',
-      repositoryId: 'repository',
-      takenAtMs: 1,
-      partitionCount: 2,
-      byteLength: 0,
-    },
-    ...{ newBytes: 0, behindCount: 0, behind: [], sweep: { atMs: 1, spentBytes: [0, 0, 0] } },
+    sequence: 1,
+    clusterId: 'cluster',
+    repositoryId: 'repository',
+    takenAtMs: 1,
+    partitionCount: 2,
+    byteLength: 0,
+    newBytes: 0,
+    behindCount: 0,
+    behind: [],
+    sweep: { atMs: 1, spentBytes: [0, 0, 0] },
     partitions: [metadata, { ...orders, ...forgery.partition }],
     packs: [packs[0], { ...packs[1], ...forgery.pack }],
     ...forgery.head,

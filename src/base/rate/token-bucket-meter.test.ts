@@ -7,7 +7,9 @@ it('matches an exact-arithmetic token bucket over a million decisions', () => {
   const random = seededRandom(1)
   const upTo = (max: number) => 1 + Math.floor(random() * max)
   for (let bucket = 0; bucket < 500; bucket++) {
-    const [limit, windowMs, burst] = [upTo(2000), upTo(100_000), upTo(3000)]
+    const limit = upTo(2000)
+    const windowMs = upTo(100_000)
+    const burst = upTo(3000)
     const meter = new TokenBucketMeter(limit, windowMs, burst)
     const row = createEmptyRow(meter)
     let nowMs = 1_766_000_000_000 + upTo(1e9)

@@ -68,7 +68,9 @@ describe('sliding-window HyperLogLog', () => {
 
   it('merges sketches of different precisions into their union', () => {
     const hashes = Array.from({ length: 12_000 }, (_, index) => elementHash(Buffer.from(`${index}`)))
-    const [few, some, many] = [hashes.slice(0, 5), hashes.slice(0, 5_000), hashes.slice(4_000)]
+    const few = hashes.slice(0, 5)
+    const some = hashes.slice(0, 5_000)
+    const many = hashes.slice(4_000)
     for (const parts of [
       [fineOf(few), coarseOf(many)],
       [coarseOf(many), fineOf(few)],

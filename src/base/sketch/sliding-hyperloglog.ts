@@ -164,7 +164,8 @@ export class SlidingHyperLogLog {
 
   #grow(): void {
     const length = this.#count + (this.#count >>> 2) + 4
-    const [keys, timesS] = [this.#keys, this.#timesS]
+    const keys = this.#keys
+    const timesS = this.#timesS
     this.#keys = new Int32Array(length)
     this.#keys.set(keys)
     this.#timesS = new Uint32Array(length)
@@ -208,7 +209,9 @@ export class SlidingHyperLogLog {
     added: Iterable<number> = [],
     atS = 0,
   ): void {
-    const [keys, timesS, count] = [this.#keys, this.#timesS, this.#count]
+    const keys = this.#keys
+    const timesS = this.#timesS
+    const count = this.#count
     this.#keys = new Int32Array(count)
     this.#timesS = new Uint32Array(count)
     this.#count = 0

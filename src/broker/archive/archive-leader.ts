@@ -346,7 +346,8 @@ export class ArchiveLeader {
 
   /** This leader's draft, if the state lists it and no more records were deleted since it started. */
   get #usableDraft(): Draft | null {
-    const [draft, state] = [this.#draft, this.#state]
+    const draft = this.#draft
+    const state = this.#state
     const folder = state?.folders.find(({ path, isDraft }) => isDraft && path === draft?.objects.path)
     const isListed =
       folder?.startOffset === this.#partition.log.startOffset && folder.endOffset === draft?.endOffset

@@ -105,7 +105,8 @@ export class ObjectEncoder {
 
   add({ batches, aborted, endOffset, maxTimestamp }: BlockContent): void {
     const trailer = encodeAbortedTransactions(aborted.toSorted((a, b) => a.lastOffset - b.lastOffset))
-    let [byteLength, crc] = [0, 0]
+    let byteLength = 0
+    let crc = 0
     for (const part of [...batches, trailer]) {
       if (part.length > 0) this.#parts.push(part)
       byteLength += part.length
@@ -199,15 +200,19 @@ export function decodeHeader(
     throw corruptError(store, key, 'its header fails the CRC check')
   if (readInt32(bytes, 4) !== VERSION)
     throw new StoreError('rejected', `${store.url}/${key} was written by a newer version of Millrace`)
-  const [blockCount, timestampMs] = [readInt32(bytes, 12), readInt64(bytes, 16)]
+  const blockCount = readInt32(bytes, 12)
+  const timestampMs = readInt64(bytes, 16)
   let isValid =
     blockCount > 0 && blockCount <= BLOCKS_MAX && Number.isSafeInteger(timestampMs) && timestampMs >= 0
   const builtMs = readInt64(bytes, BUILT_POSITION)
   const blocks: BlockEntry[] = []
-  let [offset, position] = [firstOffset, HEADER_BYTES]
+  let offset = firstOffset
+  let position = HEADER_BYTES
   for (let at = ENTRIES_POSITION; isValid && blocks.length < blockCount; at += ENTRY_BYTES) {
-    const [endOffset, maxTimestamp] = [readInt64(bytes, at), readInt64(bytes, at + 8)]
-    const [batchBytes, byteLength] = [readInt32(bytes, at + 16), readInt32(bytes, at + 20)]
+    const endOffset = readInt64(bytes, at)
+    const maxTimestamp = readInt64(bytes, at + 8)
+    const batchBytes = readInt32(bytes, at + 16)
+    const byteLength = readInt32(bytes, at + 20)
     const crc = readInt32(bytes, at + 24)
     blocks.push({
       firstOffset: offset,

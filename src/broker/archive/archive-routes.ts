@@ -73,7 +73,8 @@ const ADOPTION = object('ArchiveAdoption', {
   },
 })
 
-const [ID, CLUSTER_ID] = ['5d1c0a7be2f94c36', 'kLrN6Yh0QyOhQ9kYlbHzUg']
+const ID = '5d1c0a7be2f94c36'
+const CLUSTER_ID = 'kLrN6Yh0QyOhQ9kYlbHzUg'
 const COUNTS = {
   object_count: 0,
   size_bytes: 0,
@@ -167,7 +168,8 @@ const adoptArchive = defineRoute('POST', '/v1/archive/adopt', {
   responseSchemas: { 200: ADOPTION },
   async handle(request, getComponents: GetComponents) {
     const { admin, context } = archiveOf(getComponents)
-    const [{ confirm }, { clusterId }] = [request.body, context.metadata.image]
+    const { confirm } = request.body
+    const { clusterId } = context.metadata.image
     if (confirm !== undefined) {
       if (confirm !== clusterId)
         return gatewayProblemResponse('conflict', `this is another cluster: its ID is ${clusterId}`)

@@ -96,7 +96,8 @@ export class ArchiveStore {
   }
 
   async #unlock(mayCreate: boolean): Promise<ObjectStore> {
-    const [store, key] = [this.#plain, this.#key]
+    const store = this.#plain
+    const key = this.#key
     const randomBytes = (count: number) => this.#environment.randomBytes(count)
     if ((await listWrappedKeys(store)).length === 0) {
       if (key === null) return store
@@ -292,7 +293,8 @@ class MeteredStore implements ObjectStore {
     controller = new AbortController(),
   ): Promise<Result> {
     if (this.#isClosed) throw new StoreError('unavailable', 'the broker is shutting down')
-    const [counts, timeoutMs] = [this.requests[operation], TIMEOUTS_MS[operation]]
+    const counts = this.requests[operation]
+    const timeoutMs = TIMEOUTS_MS[operation]
     counts.count++
     this.#running.add(controller)
     try {

@@ -50,7 +50,11 @@ export class Archive {
     const erasures = new KeptErasures(metadata)
     const cache = new BlockCache(store, environment, throttle, erasures)
     this.context = {
-      ...{ environment, metadata, store, cache, erasures },
+      environment,
+      metadata,
+      store,
+      cache,
+      erasures,
       log: new LogThrottle(logger, environment),
       listingSlots: new ByteBudget(CONCURRENT_LISTINGS),
       uploadSlots: new ByteBudget(CONCURRENT_UPLOADS),

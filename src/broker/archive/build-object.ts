@@ -37,7 +37,8 @@ export async function buildObject(
   const { log } = partition
   const encoder = new ObjectEncoder()
   const timeSlice = new TimeSlice(environment)
-  let [offset, timestampMs] = [firstOffset, -1]
+  let offset = firstOffset
+  let timestampMs = -1
   // An object expires with its newest record, so one of several segments would keep the first beyond its retention.
   const segments = log.batches.segments.list
   const end = Math.min(
@@ -75,7 +76,9 @@ async function readLocalBlock(
   const { log, replica } = partition
   const batches: Buffer[] = []
   const aborted = new Map<number, AbortedTransaction>()
-  let [offset, byteLength, maxTimestamp] = [from, 0, -1]
+  let offset = from
+  let byteLength = 0
+  let maxTimestamp = -1
   while (offset < end && byteLength < BLOCK_BYTES) {
     if (offset < log.startOffset) throw new Error(`offset ${offset} was deleted during the upload`)
     const limit = Math.min(end, log.corruptRanges.readableEndOffset(offset))

@@ -206,7 +206,8 @@ export async function* findUnaccountedObjects(
   clusterId: string,
   currentMetadata: () => Promise<ArchiveMetadata>,
 ): AsyncGenerator<UnaccountedObjects> {
-  const [paths, writers] = [new Set<string>(), new Set([clusterId])]
+  const paths = new Set<string>()
+  const writers = new Set([clusterId])
   const addFolders = (metadata: ArchiveMetadata): void => {
     for (const name of archiveStateNames(metadata))
       for (const folder of archiveStateOf(metadata, name)?.folders ?? []) {
@@ -215,7 +216,8 @@ export async function* findUnaccountedObjects(
       }
   }
   const unaccountedPrefixOf = (key: string): string | null => {
-    const [writer, path] = [key.split('/', 1)[0]!, key.slice(0, key.lastIndexOf('/') + 1)]
+    const writer = key.split('/', 1)[0]!
+    const path = key.slice(0, key.lastIndexOf('/') + 1)
     if (OWN_OBJECT.test(key)) return null
     if (path !== '' && !writers.has(writer)) return `${writer}/`
     if (parseObjectKey(path, key) === null || path.split('/').length !== 5) return key

@@ -23,7 +23,8 @@ export async function hasLocalRecords(
   end: number,
 ): Promise<boolean> {
   if (end > partition.replica.highWatermark) return false
-  const [version, erased] = [erasures.versionOf(header.key), erasures.recordsOf(header.key)]
+  const version = erasures.versionOf(header.key)
+  const erased = erasures.recordsOf(header.key)
   const addBatches = async (checksum: number, batches: Buffer): Promise<number> => {
     const bytes = (erased && (await eraseBatches(batches, erased, environment))) ?? batches
     let sum = checksum

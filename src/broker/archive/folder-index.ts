@@ -103,6 +103,7 @@ export class FolderIndex {
   }
 
   /** Ignores the names from `endOffset` on. After a DeleteRecords, they lack the timestamp of the previous object. */
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   async #list(store: Source, endOffset: number): Promise<void> {
     for await (const page of store.scan(this.path))
       for (const { key, byteLength } of page) {

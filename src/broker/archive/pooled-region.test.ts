@@ -4,7 +4,8 @@ import { ManualEnvironment } from '../../base/environment.ts'
 import { pooledRegion } from './pooled-region.ts'
 
 it('reuses the memory of a released region, and never returns the bytes of another', async () => {
-  const [pool, environment] = [new BufferPool(1_000_000), new ManualEnvironment()]
+  const pool = new BufferPool(1_000_000)
+  const environment = new ManualEnvironment()
   const first = pooledRegion(Buffer.from('the first text'), pool, environment)
   first.release()
   first.release()

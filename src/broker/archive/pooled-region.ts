@@ -11,7 +11,9 @@ export function pooledRegion(bytes: Buffer, pool: BufferPool, environment: Envir
   let copy: Buffer | null = pool.acquire(byteLength)
   bytes.copy(copy)
   return {
-    ...{ fd: -1, position: 0, byteLength },
+    fd: -1,
+    position: 0,
+    byteLength,
     async read(target, offsetBytes) {
       await new Promise<void>((resolve) => environment.defer(resolve))
       // After the release, the buffer can hold the records of another topic.

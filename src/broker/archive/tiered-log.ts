@@ -232,7 +232,8 @@ export class TieredLog implements ArchiveTier {
   async lastSequenceOfDuplicate(batch: Buffer): Promise<number | null> {
     const { log } = this.#partition
     // A state machine of another cluster can have the same ID.
-    const [from, end] = [log.marks.mirroredEnd, log.startOffset]
+    const from = log.marks.mirroredEnd
+    const end = log.startOffset
     const found = await this.#search(from, end, (reader, start) => reader.findDuplicate(batch, start, end))
     return found?.lastSequence ?? null
   }

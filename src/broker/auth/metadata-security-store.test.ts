@@ -35,7 +35,8 @@ function metadataOf(fixture: PeerFixture, { peers }: TestPeer, nodeId: number): 
 async function leaderAndFollower() {
   const fixture = new PeerFixture()
   const [broker1, broker2] = await fixture.pair()
-  const [leader, follower] = [metadataOf(fixture, broker1, 1), metadataOf(fixture, broker2, 2)]
+  const leader = metadataOf(fixture, broker1, 1)
+  const follower = metadataOf(fixture, broker2, 2)
   await leader.becomeController(new MemoryMachineLog())
   await leader.register()
   const directoryId = directoryOf('disk 2')

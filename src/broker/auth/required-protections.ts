@@ -18,7 +18,8 @@ export async function enforceProtections(
 ): Promise<void> {
   const recorded = store.entries(ENTRY.table).get(ENTRY.name)
   checkProtections(options, recorded)
-  const [on, off] = [protectionsThatAre(true, options), protectionsThatAre(false, options)]
+  const on = protectionsThatAre(true, options)
+  const off = protectionsThatAre(false, options)
   // A peer secret alone does not keep any client out.
   if (recorded === undefined && on.every((name) => name === 'peer')) return
   const waived = off.filter((name) => isRequired(name, recorded))

@@ -75,6 +75,7 @@ export class Reencryptor {
   }
 
   /** Resolves to the time until the next pass. */
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   async #pass(): Promise<number> {
     const { registry, logger } = this.#context
     const keyId = this.#ring.currentId

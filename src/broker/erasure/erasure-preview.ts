@@ -43,7 +43,8 @@ export async function selectTopics(
   isVisible: PermissionCheck,
   entries: readonly string[] = ['*'],
 ): Promise<{ covered: TopicImage[]; deleted: ErasureTopic[]; denied: string[] }> {
-  const [all, unused] = [new Set(entries), new Set(entries)]
+  const all = new Set(entries)
+  const unused = new Set(entries)
   const patterns = [...all].filter((entry) => entry.includes('*'))
   if (patterns.length > PATTERNS_MAX)
     throw httpProblemError('bad-request', `topics can have at most ${PATTERNS_MAX} patterns`)
@@ -80,6 +81,7 @@ export async function selectTopics(
  * also counts its records that remain only as copies.
  * @param cursor Empty at first, then the `next` of the previous page: a topic name, a slash and a scan cursor.
  */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export async function countMatches(
   cluster: Cluster,
   delayedCopies: DelayedCopies,
@@ -111,7 +113,8 @@ export async function countMatches(
     }
     const from = (topic === first && position) || undefined
     const page = await scan({ topic, direction: 'forward', from, matches, recordsMax: 1 })
-    const [[offline], [skipped]] = [page.unavailable, page.skipped]
+    const [offline] = page.unavailable
+    const [skipped] = page.skipped
     const unread = skipped && `partition ${skipped.partition}, offset ${skipped.offset}: ${skipped.reason}`
     const warning = offline === undefined ? (unread ?? null) : `partition ${offline} has no leader`
     const copies = page.remainingCount === 0 ? await delayedCopies.count(topic, keys) : null

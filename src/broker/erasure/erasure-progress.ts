@@ -93,6 +93,7 @@ export class ErasureProgress {
    * Returns the state of every copy. A broker that does not respond has erased nothing. If two consecutive calls return the
    * same token and only done copies, all copies were done at one instant, so none can have brought records back.
    */
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   async collect(erasure: StoredErasure): Promise<{ copies: CopyStatus[]; token: string }> {
     const { image } = this.#context.metadata
     const reports = new Map(
@@ -108,7 +109,10 @@ export class ErasureProgress {
     const copies = Array.from(
       image.brokers.keys(),
       (brokerId): CopyStatus => ({
-        ...{ kind: 'disk', topic: null, partition: null, brokerId },
+        kind: 'disk',
+        topic: null,
+        partition: null,
+        brokerId,
         isDone: reports.get(brokerId)?.isDiskDone === true,
       }),
     )

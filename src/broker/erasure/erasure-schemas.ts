@@ -146,8 +146,13 @@ export const STATUS = object('ErasureStatus', {
 
 const ID = '5d1c0a7be2f94c36a81b07de'
 const OPEN = {
-  ...{ id: ID, owner: 'User:alice', link: null, created_at_ms: 1_767_225_600_000, completed_at_ms: null },
-  ...{ key_count: 1, topic_count: 1 },
+  id: ID,
+  owner: 'User:alice',
+  link: null,
+  created_at_ms: 1_767_225_600_000,
+  completed_at_ms: null,
+  key_count: 1,
+  topic_count: 1,
 }
 const SELECTED = { keys: ['user-42'], topics: ['orders*'] }
 
@@ -165,7 +170,9 @@ export const DOCS = {
     example: {
       request: SELECTED,
       response: {
-        ...{ topics: ['orders'], denied_topics: [], next: null },
+        topics: ['orders'],
+        denied_topics: [],
+        next: null,
         matches: [{ topic: 'orders', count: 3, warning: null }],
       },
     },
@@ -183,7 +190,10 @@ export const DOCS = {
     example: {
       parameters: { id: ID },
       response: {
-        ...{ ...OPEN, topics: ['orders'], other_copies: [], removed_disks: [] },
+        ...OPEN,
+        topics: ['orders'],
+        other_copies: [],
+        removed_disks: [],
         copies: [{ kind: 'replica', broker_id: 1, done: 2, pending: 1 }],
         pending: [{ kind: 'replica', broker_id: 1, topic: 'orders', partition: 0, reason: null }],
       },

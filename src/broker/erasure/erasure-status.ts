@@ -38,7 +38,11 @@ function visibleTopics(viewer: Viewer, { topics, kind }: Described): string[] {
 export function summaryOf(viewer: Viewer, erasure: Described) {
   const { id, owner, link = null, createdMs, completion } = erasure
   return {
-    ...{ id, owner, link, created_at_ms: createdMs, completed_at_ms: completion?.completedMs ?? null },
+    id,
+    owner,
+    link,
+    created_at_ms: createdMs,
+    completed_at_ms: completion?.completedMs ?? null,
     key_count:
       erasure.kind === 'services' ? null : Buffer.byteLength(erasure.hashes, 'base64') / KEY_HASH_BYTES,
     topic_count: visibleTopics(viewer, erasure).length,

@@ -190,7 +190,8 @@ describe('for any sequence of metadata commands', () => {
           .map((at) => Math.floor((events.length * at) / 100))
         const image = new MetadataState(CLUSTER_ID, 1)
         const staleImage = new MetadataState(CLUSTER_ID, 1)
-        const [reference, patched] = [new ChangeSubscriber(), new ChangeSubscriber()]
+        const reference = new ChangeSubscriber()
+        const patched = new ChangeSubscriber()
         const catchUp = (): void => {
           for (const change of diffImages(staleImage, image)) patched.onChange(change, image)
           expect(patched.contents).toEqual(reference.contents)

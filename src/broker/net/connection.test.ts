@@ -154,7 +154,8 @@ describe('request ordering', () => {
         return waiting.promise
       },
     })
-    const [slow, quick] = [await fixture.connect(), await fixture.connect()]
+    const slow = await fixture.connect()
+    const quick = await fixture.connect()
     slow.write(heartbeatFrame(1))
     await until(() => !first)
     quick.write(heartbeatFrame(2))
@@ -273,7 +274,8 @@ describe('limits', () => {
     const records = Buffer.alloc(400_000, 1)
     const budget = new ByteBudget(1_000_000)
     const fixture = await startNetFixture({ Produce }, { budget })
-    const [first, second] = [await fixture.connect(), await fixture.connect()]
+    const first = await fixture.connect()
+    const second = await fixture.connect()
     first.write(Buffer.concat([produceFrame(1, records), produceFrame(2, records)]))
     await until(() => calls.length === 2)
     second.write(Buffer.concat([produceFrame(3, records), produceFrame(4, records)]))
@@ -296,7 +298,9 @@ describe('limits', () => {
     const environment = new ManualEnvironment()
     const budget = new ByteBudget(150_000)
     const fixture = await startNetFixture({ Produce }, { budget, environment })
-    const [first, second, third] = [await fixture.connect(), await fixture.connect(), await fixture.connect()]
+    const first = await fixture.connect()
+    const second = await fixture.connect()
+    const third = await fixture.connect()
     first.write(produceFrame(1, records))
     await until(() => calls.length === 1)
     second.write(produceFrame(2, records))
@@ -379,7 +383,8 @@ describe('limits', () => {
     const environment = new ManualEnvironment()
     const { calls, Produce } = manualProduce()
     const fixture = await startNetFixture({ Produce }, { environment, firstByteTimeoutMs: 0 })
-    const [idle, waiting] = [await fixture.connect(), await fixture.connect()]
+    const idle = await fixture.connect()
+    const waiting = await fixture.connect()
     waiting.write(produceFrame(1))
     await until(() => calls.length === 1 && fixture.listener.connectionCount === 2)
     environment.advance(9.5 * 60_000)

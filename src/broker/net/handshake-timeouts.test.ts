@@ -28,7 +28,8 @@ function createTimeouts(silentMsMax: number) {
 
 test('times out a silent connection and stops tracking one that has sent data', () => {
   const { environment, add, timedOut } = createTimeouts(5000)
-  const [silent, active]: [FakeConnection, FakeConnection] = [{ hasSentData: false }, { hasSentData: false }]
+  const silent: FakeConnection = { hasSentData: false }
+  const active: FakeConnection = { hasSentData: false }
   add(silent)
   add(active)
   environment.advance(4900)

@@ -138,7 +138,8 @@ describe('new connections', () => {
   test('closes, logs and counts only connections that never send data', async () => {
     const environment = new ManualEnvironment()
     const fixture = await createFixture({ environment, firstByteTimeoutMs: 5000 })
-    const [silent, active] = [await fixture.connect(), await fixture.connect()]
+    const silent = await fixture.connect()
+    const active = await fixture.connect()
     await until(() => fixture.listener.connectionCount === 2)
     active.write(heartbeatFrame(1))
     await active.next()
@@ -211,7 +212,8 @@ describe('closing', () => {
         return response.promise
       },
     })
-    const [busy, idle] = [await fixture.connect(), await fixture.connect()]
+    const busy = await fixture.connect()
+    const idle = await fixture.connect()
     busy.write(Buffer.concat([heartbeatFrame(1), heartbeatFrame(2)]))
     await until(() => handled === 1 && fixture.listener.connectionCount === 2)
     let done = false

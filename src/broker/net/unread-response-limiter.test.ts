@@ -36,11 +36,9 @@ class FakeConnection {
 
 it('evicts the connections with the most unread bytes until usage is within the limit', () => {
   const limiter = new UnreadResponseLimiter(100)
-  const [small, large, larger] = [
-    new FakeConnection(limiter),
-    new FakeConnection(limiter),
-    new FakeConnection(limiter),
-  ]
+  const small = new FakeConnection(limiter)
+  const large = new FakeConnection(limiter)
+  const larger = new FakeConnection(limiter)
   small.addUnread(10)
   large.addUnread(40)
   larger.addUnread(50)
@@ -54,7 +52,8 @@ it('evicts the connections with the most unread bytes until usage is within the 
 
 it('evicts only the recipient of a response that exceeds the entire limit', () => {
   const limiter = new UnreadResponseLimiter(100)
-  const [other, requester] = [new FakeConnection(limiter), new FakeConnection(limiter)]
+  const other = new FakeConnection(limiter)
+  const requester = new FakeConnection(limiter)
   other.addUnread(10)
   requester.addUnread(101)
   expect([other.isEvicted, requester.isEvicted, limiter.usedBytes]).toEqual([false, true, 10])
@@ -62,7 +61,8 @@ it('evicts only the recipient of a response that exceeds the entire limit', () =
 
 it('does not evict a connection that was removed', () => {
   const limiter = new UnreadResponseLimiter(100)
-  const [removed, other] = [new FakeConnection(limiter), new FakeConnection(limiter)]
+  const removed = new FakeConnection(limiter)
+  const other = new FakeConnection(limiter)
   removed.addUnread(90)
   limiter.unregister(removed.entry)
   other.addUnread(20)

@@ -57,7 +57,8 @@ function nameOf(batch: Buffer): string {
 describe('BatchWorkerPool', () => {
   it('schedules the batches of different clients round-robin', () => {
     const { threads, pool } = createPool()
-    const [heavyClient, lightClient] = [{}, {}]
+    const heavyClient = {}
+    const lightClient = {}
     for (let index = 0; index < 20; index++) void pool.run(heavyClient, batchOf(`g${index}`), WORK)
     void pool.run(lightClient, batchOf('m0'), WORK)
     void pool.run(lightClient, batchOf('m1'), WORK)

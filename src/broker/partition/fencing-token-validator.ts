@@ -78,6 +78,7 @@ export class FencingTokenValidator {
    * accepted, and the batch must then be appended immediately. If a lock lookup is needed, the rejection has
    * `retryAfter`: pass the same buffer again when that settles.
    */
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   validate(batch: Buffer, config: TopicConfig, leaderEpoch: number): BatchRejection | null {
     if (leaderEpoch !== this.#leaderEpoch) {
       this.#cache.clear()

@@ -98,7 +98,9 @@ export class LeaderlessRepair {
     this.#options.logger.error(
       'failed to repair a corrupt log that has no leader: no reachable replica has the damaged batch',
       {
-        ...{ topic: partition.topic, partition: partition.index, path },
+        topic: partition.topic,
+        partition: partition.index,
+        path,
         action:
           "start all brokers; if that does not help, restore a backup, or accept a loss with 'millrace log repair --accept-loss' here or 'millrace unsafe-recover' on an intact replica",
       },

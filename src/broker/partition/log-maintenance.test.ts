@@ -23,7 +23,10 @@ function maintain(partitions: Partition[], firstNeededOffset: CleanupOptions['fi
   const environment = new ManualEnvironment()
   const { logger, lines } = recordingLogger('warn')
   const maintenance = new LogMaintenance({
-    ...{ environment, logger, firstNeededOffset, intervalMs: 1000 },
+    environment,
+    logger,
+    firstNeededOffset,
+    intervalMs: 1000,
     registry: { partitions: () => partitions, get: () => partitions[0] } as never,
     producerExpirationMs: () => 1000,
     passBarrier: async () => true,
@@ -33,7 +36,8 @@ function maintain(partitions: Partition[], firstNeededOffset: CleanupOptions['fi
 }
 
 it('a partition that waits for a service delays no other partition, and is reported once', async () => {
-  const [held, other] = [await expiredPartition(), await expiredPartition()]
+  const held = await expiredPartition()
+  const other = await expiredPartition()
   let respond = (_offset: number) => {}
   let response: Promise<number> | null = new Promise((resolve) => (respond = resolve))
   const { maintenance, lines, run } = maintain([held, other], (partition) =>

@@ -74,7 +74,8 @@ describe('OffsetWaiters', () => {
 describe('DelayedFetch', () => {
   it('E1: wakes once when its partitions together reach the minimum bytes', () => {
     const environment = new ManualEnvironment()
-    const [one, two] = [new FetchPurgatory(), new FetchPurgatory()]
+    const one = new FetchPurgatory()
+    const two = new FetchPurgatory()
     let wakeCount = 0
     const watch = new DelayedFetch(100, () => wakeCount++)
     watch.watch(one)

@@ -56,7 +56,8 @@ export class RecentRejections {
     this.#errorCodes.set(producerId, errorCode)
     this.#untilMs = nowMs + IN_FLIGHT_WINDOW_MS
     if (batchIsTransactional(batch, 0) || isKeyedProducerId(producerId) || this.overtakes(batch)) return
-    const [epoch, sequence] = [batchProducerEpoch(batch, 0), batchBaseSequence(batch, 0)]
+    const epoch = batchProducerEpoch(batch, 0)
+    const sequence = batchBaseSequence(batch, 0)
     setNewest(this.#awaited, producerId, { epoch, sequence, untilMs: nowMs + RETRY_WINDOW_MS }, PRODUCERS_MAX)
   }
 

@@ -155,7 +155,11 @@ export class Scrubber {
   ): void {
     this.corruptionCount++
     this.#options.logger.error('found corrupt records on disk; fetching them returns CORRUPT_MESSAGE', {
-      ...{ topic, partition, path, position, reason: error },
+      topic,
+      partition,
+      path,
+      position,
+      reason: error,
       firstOffset: baseOffset,
       lastOffset: endOffset - 1,
       action: `none if another replica has the records; otherwise built-in services also stop at them until you restore the file, or stop the broker and run 'millrace log repair ${directory} --accept-loss'`,
@@ -168,7 +172,9 @@ export class Scrubber {
     this.#options.logger.error(
       'found a segment that has a corrupt offset or was replaced with another file',
       {
-        ...{ topic, partition, path },
+        topic,
+        partition,
+        path,
         action:
           "if another replica is intact, stop this broker and move the partition's directory away, so that it is copied again; otherwise restore a backup",
       },

@@ -53,6 +53,7 @@ class DeliveryChecker {
   }
 }
 
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 async function simulate(seed: number): Promise<number> {
   const fixture = new PeerFixture({ seed, pieceBytesMax: 20_000 })
   const { environment, network } = fixture

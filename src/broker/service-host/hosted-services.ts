@@ -212,7 +212,9 @@ export class HostedServices implements ServiceHooks {
   /** Loads the code that shares services with other clusters. */
   async loadLinks(): Promise<LinkedServices> {
     const { LinkedServices } = await import('./links/linked-services.ts')
-    const [owners, services, queryStatus] = [this.owners, this.#linkable, this.#queryLinkStatus]
+    const owners = this.owners
+    const services = this.#linkable
+    const queryStatus = this.#queryLinkStatus
     this.links ??= new LinkedServices({ ...this.#dependencies, owners, services, queryStatus })
     return this.links
   }

@@ -108,6 +108,7 @@ export class PartitionShareLog implements ShareLog {
     return isTiered ? withTimeout(this.#context.environment, LOOKUP_MS_MAX, lookup, null) : lookup
   }
 
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   async listBatches(
     { baseOffset, endOffset }: OffsetRange,
     maxBytes: number,

@@ -64,6 +64,7 @@ export class PendingShareFetch {
   }
 
   /** Runs the fetch while the request's acknowledgements are being stored. */
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   async run(stored: Promise<AcknowledgeResult[]>): Promise<HandlerResult<'ShareFetch'>> {
     const request = this.#request
     const { options, context, session } = request

@@ -100,7 +100,9 @@ export function startAddressClaimReceiver(
     isNewSingleBroker &&= image.brokers.size === 1
   })
   return new AddressClaimReceiver({
-    ...{ fileSystem, environment, logger },
+    fileSystem,
+    environment,
+    logger,
     peers: member.peers,
     clusterId: image.clusterId,
     dataDirectory: options.dataDirectory,

@@ -139,7 +139,9 @@ function repairWhileWaiting(
   let repair: LeaderlessRepair
   const repaired = new Promise<never>((_resolve, reject) => {
     repair = new LeaderlessRepair({
-      ...{ environment, logger, registry },
+      environment,
+      logger,
+      registry,
       sourcesOf: (partition) => member!.repairSourcesOf(partition, false).map(({ read }) => read),
       rebuild(partition, patch) {
         registry.detach(partition)

@@ -20,7 +20,11 @@ it('reports an unsafe recovery once to the broker log and the audit log', async 
       audited.push(...records.map(({ value }) => JSON.parse(String(value))))
       return true
     },
-    ...{ nodeId: 1, sampleEvery: 0, environment, logger, counters: new AccessCounters() },
+    nodeId: 1,
+    sampleEvery: 0,
+    environment,
+    logger,
+    counters: new AccessCounters(),
   })
   const partitions = [{ topic: 'orders', partition: 0, endOffset: 17, abandonedBrokers: [2, 3] }]
   await recordUnsafeRecovery(fileSystem, '/data', { atMs: 0, user: 'root', partitions })
@@ -34,7 +38,9 @@ it('reports an unsafe recovery once to the broker log and the audit log', async 
   expect(lines).toEqual([expect.stringContaining('were recovered with unsafe-recover')])
   expect(audited).toEqual([
     expect.objectContaining({
-      ...{ event: 'change', api: 'unsafe-recover', user: 'root' },
+      event: 'change',
+      api: 'unsafe-recover',
+      user: 'root',
       names: ['1970-01-01T00:00:00.000Z', 'orders-0 up to offset 17, dropped the replica on broker 2 and 3'],
     }),
   ])

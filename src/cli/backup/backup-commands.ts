@@ -64,8 +64,12 @@ async function backupCreate(
     try {
       const repository = await openRepository(io, store, options, true)
       return await createBackup({
-        ...{ repository, lock, environment: io.environment, bytesPerSecond: rate ?? null },
-        ...{ source: createBackupSource(io, cluster, options), isPartial: partial },
+        repository,
+        lock,
+        environment: io.environment,
+        bytesPerSecond: rate ?? null,
+        source: createBackupSource(io, cluster, options),
+        isPartial: partial,
         onCommitted: (report) => sendBackupReport(io, options, { ...report, intervalMs: null }),
         onProgress: ({ doneOffsetCount, totalOffsetCount, newBytes }) =>
           progress.update(doneOffsetCount, totalOffsetCount, formatBytes(newBytes)),

@@ -49,7 +49,9 @@ async function backupErasures(
         : null
     const isStandbyDone = cleanFrom !== null && (standby?.sweptSequence ?? 0) >= cleanFrom
     return {
-      ...{ id, newBackups: cleanFrom === null ? 'pending' : 'done', firstCleanBackup: cleanFrom },
+      id,
+      newBackups: cleanFrom === null ? 'pending' : 'done',
+      firstCleanBackup: cleanFrom,
       olderBackups: older.length,
       olderBackupsExpireAt: expiryMs === null ? null : new Date(expiryMs).toJSON(),
       standby: standby === null ? 'unknown' : isStandbyDone ? 'done' : 'pending',

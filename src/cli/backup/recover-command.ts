@@ -52,15 +52,13 @@ async function backupRecover(session: CliSession, location: string, options: Rec
   const bars: Partial<Record<string, ProgressBar>> = {}
   const result = await withRepository(io, location, options, (repository) =>
     recoverTopic({
-      ...{
-        cluster,
-        repository,
-        archive,
-        topic,
-        topicId,
-        until,
-        target: { name: to, replicationFactor, configs },
-      },
+      cluster,
+      repository,
+      archive,
+      topic,
+      topicId,
+      until,
+      target: { name: to, replicationFactor, configs },
       skipsMissing: options.skipMissing === true,
       signal: session.interruptSignal(),
       log: (message) => io.log(message),
@@ -80,7 +78,8 @@ async function backupRecover(session: CliSession, location: string, options: Rec
       output.info(`${topic} [${partition}] ends before offset ${end}, whose timestamp is after --until`)
   for (const message of losses) io.log(message)
   const otherTopics = result.others.map(({ topicId, isEarlier, untilMs }) => ({
-    ...{ topicId, earlier: isEarlier },
+    topicId,
+    earlier: isEarlier,
     until: untilMs === null ? null : new Date(untilMs).toISOString(),
   }))
   const complete = losses.length === 0

@@ -55,7 +55,10 @@ async function backupRestore(
     needsArchive = (await reportArchiveReferences(io, repository, [head], options)).topics.length > 0
     const [backup] = await repository.read([head])
     return restoreBackup({
-      ...{ ...target, store: repository.store, backup: backup!, nodeId },
+      ...target,
+      store: repository.store,
+      backup: backup!,
+      nodeId,
       onProgress: (doneBytes) => progress.update(doneBytes, backup!.byteLength, formatBytes(doneBytes)),
     })
   }).finally(() => progress.clear())

@@ -208,9 +208,12 @@ class BackupScheduler {
     const cluster = await openCluster(this.#io)
     try {
       return await createBackup({
-        ...{ repository, lock: this.#lock!, environment: this.#io.environment },
+        repository,
+        lock: this.#lock!,
+        environment: this.#io.environment,
         source: createBackupSource(this.#io, cluster, this.#options),
-        ...{ bytesPerSecond: rate ?? null, isPartial: partial },
+        bytesPerSecond: rate ?? null,
+        isPartial: partial,
         onCommitted: (report) => sendBackupReport(this.#io, this.#options, { ...report, intervalMs: every }),
       })
     } finally {

@@ -119,7 +119,10 @@ export async function followBackups(
   await writeMetrics(null)
   const outcome = await withStore(io, location, options, (store) =>
     followRepository({
-      ...{ ...target, nodeId, onPoll, signal: interruptSignal() },
+      ...target,
+      nodeId,
+      onPoll,
+      signal: interruptSignal(),
       onStatus: ({ lagMs }) => writeMetrics(lagMs),
       openRepository: () => openRepository(io, store, options, false),
       onProgress: (doneBytes) => progress.update(doneBytes, null, formatBytes(doneBytes)),
@@ -203,8 +206,12 @@ async function backupPromote(
   const signal = context.interruptSignal()
   const notice = lockNotice(io)
   const switchOptions = (repository: Repository): SwitchOptions => ({
-    ...{ ...target, repository, signal, primary: connectPrimary(io, options) },
-    ...{ waitMs: options.wait, needsSecretsKey: options.withoutSecretsKey !== true },
+    ...target,
+    repository,
+    signal,
+    primary: connectPrimary(io, options),
+    waitMs: options.wait,
+    needsSecretsKey: options.withoutSecretsKey !== true,
     log: (line) => io.log(line),
     onLocked(error) {
       if (signal.aborted) throw new CliError('the promotion was interrupted: run the same command again')

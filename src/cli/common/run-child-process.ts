@@ -53,7 +53,8 @@ export async function runChildProcess(io: Io, options: ChildProcessOptions): Pro
     if (killAfterMs !== undefined)
       killTimers.push(io.environment.setTimer(killAfterMs, () => kill('SIGKILL')))
   }
-  const [onStopped, onLost] = [terminator(stopGraceMs), terminator(graceMs)]
+  const onStopped = terminator(stopGraceMs)
+  const onLost = terminator(graceMs)
   stopped.addEventListener('abort', onStopped)
   lost.addEventListener('abort', onLost)
   const [stdoutClosed, stderrClosed] = [child.stdout, child.stderr].map(

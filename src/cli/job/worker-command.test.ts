@@ -131,7 +131,8 @@ describe('millrace job worker', () => {
     const job = { ...LEASED.jobs[0], traceparent, ...(cause === 'timeout' && { timeout_ms: 1_000 }) }
     const renewed = { results: [{ status: cause === 'cancellation' ? 'stopping' : 'ok' }], jobs: [] }
     const { url, requests, close } = await startFakeBroker({ take: [{ jobs: [job] }], renew: [renewed] })
-    const [pipe, started] = [join(testDirectory(), 'pipe'), join(testDirectory(), 'started')]
+    const pipe = join(testDirectory(), 'pipe')
+    const started = join(testDirectory(), 'started')
     execFileSync('mkfifo', [pipe])
     // The pipe ends when the descendant, which ignores SIGTERM, has died.
     // A blocked read in this process would stop the manual clock.

@@ -114,7 +114,8 @@ function parseDescriptorStep(
   order: number,
   { wildcards }: EnvoyImportOptions,
 ): DescriptorStep {
-  const [key, value] = [boundedText(fields.key), boundedText(fields.value)]
+  const key = boundedText(fields.key)
+  const value = boundedText(fields.value)
   if (key === '') fields.key.fail('the descriptor has no key')
   const step = value === '' ? { key } : { key, value }
   const text = compositeKey(step)

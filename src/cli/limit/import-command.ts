@@ -75,7 +75,8 @@ async function diffLimits(
       throw new CliError(
         `${location}: domain ${domain} already has a rate limit ${name} that was not imported; delete it, or set another name in rate_limit`,
       )
-    const [before, after] = [limit && toRule(limit), { ...rule, ...pick(limit ?? {}, PRESERVED_FIELDS) }]
+    const before = limit && toRule(limit)
+    const after = { ...rule, ...pick(limit ?? {}, PRESERVED_FIELDS) }
     if (!isDeepStrictEqual(before, after)) changes.push({ client, domain, name, location, before, after })
   }
   const { location } = rules[0]!

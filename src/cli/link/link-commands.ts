@@ -201,6 +201,7 @@ function reportWriteRules({ output }: HttpContext, { write_rules, is_complete }:
 }
 
 /** Implements `link promote` and `link failover`. Each request is one attempt, and is safe to repeat. */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 async function linkSwitch(
   context: HttpContext,
   action: 'promote' | 'failover',

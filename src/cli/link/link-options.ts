@@ -65,6 +65,7 @@ export function withLinkOptions(command: CliCommand): CliCommand {
 }
 
 /** Returns the definition of a link from the options. Settings without an option are taken from `stored`. */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export function definitionOf(io: Io, options: LinkOptions, stored: Partial<Link> = {}): LinkDefinition {
   if (options.sourceConfig === '') throw usageError('--source-config needs a file')
   const config = options.sourceConfig === undefined ? null : loadCommandConfig(io, options.sourceConfig)

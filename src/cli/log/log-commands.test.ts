@@ -144,7 +144,9 @@ describe('log check', () => {
   })
 
   it('replays an encrypted write-ahead log', async () => {
-    const [io, disk, options] = [new FakeIo(), new MemoryFileSystem(), { dataKeyFile: '/key' }]
+    const io = new FakeIo()
+    const disk = new MemoryFileSystem()
+    const options = { dataKeyFile: '/key' }
     await writeFileAndSync(disk, '/key', Buffer.from(randomBytes(32).toString('hex')))
     const log = await openAsLeader(
       await openDirectory(await fileSystemForRestore(io, disk, '/data', options)),

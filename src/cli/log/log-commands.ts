@@ -99,6 +99,7 @@ export async function logRepair(context: LogContext, path: string, options: Repa
   const { io, json, fileSystem: disk } = context
   const shouldApply = options.yes === true
   const acceptsLoss = options.acceptLoss === true
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   return withDirectoryLock(disk, path, shouldApply, async (target) => {
     let start = await predict(context, target)
     // Without its journal, a repair cannot distinguish acknowledged records from obsolete ones.
@@ -187,6 +188,7 @@ const RESTORE_FROM_REPLICA_HINT =
  * Prints what the recovery has given up of the write-ahead log, and the offsets of damaged or missing records, which it
  * discards if `shouldApply` is true. Returns 0 if nothing is lost.
  */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 async function acceptLosses(
   context: LogContext,
   path: string,
@@ -247,6 +249,7 @@ function describeLossyDryRun(offsetCount: number, hasWalLoss: boolean): string {
  * Prints the partitions that unsafe recovery would reduce to their local replica, and recovers them if
  * `options.yes` is set. Returns the number of partitions.
  */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 async function removeOtherReplicas(
   context: LogContext,
   path: string,

@@ -233,7 +233,8 @@ async function finish(
   counts: Counts,
   result: string,
 ) {
-  const [applied, doubtful] = [formatCount(counts.applied, 'row'), formatCount(counts.in_doubt, 'row')]
+  const applied = formatCount(counts.applied, 'row')
+  const doubtful = formatCount(counts.in_doubt, 'row')
   if (dryRun)
     return io.log(
       `dry run: would delete ${applied} that the cluster has applied, and find ${doubtful} in doubt`,

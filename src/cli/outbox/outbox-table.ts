@@ -143,7 +143,8 @@ export class OutboxTable {
       .sort((a, b) => Number.parseInt(a.id, 10) - Number.parseInt(b.id, 10))
     const keysOf = (mark: string) =>
       found.filter((row) => row.mark === mark).map((row) => primaryKeyOf(row.id))
-    const [restored, held] = [keysOf('restored'), keysOf('blocked')]
+    const restored = keysOf('restored')
+    const held = keysOf('blocked')
     // A restored row holds back its ordering key only once it is set aside.
     const ready = restored.length > 0 ? [] : found.filter((row) => row.mark !== 'blocked')
     if (restored.length > 0 && !state.isRestored)

@@ -170,12 +170,15 @@ export class Relay implements RelayStatus {
   }
 
   /** Applies rows until the relay is shut down, and returns the last position. */
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   async #relayRows(start: OutboxPosition): Promise<OutboxPosition> {
     const { environment } = this.#context.io
     const table = this.#table
     let position = start
     let isBusy = false
-    let [scanAtMs, heartbeatAtMs, idleAtMs] = [0, 0, Number.POSITIVE_INFINITY]
+    let scanAtMs = 0
+    let heartbeatAtMs = 0
+    let idleAtMs = Number.POSITIVE_INFINITY
     while (!this.#stopped.aborted) {
       const nowMs = environment.monotonicMs()
       const isScanDue = nowMs >= scanAtMs

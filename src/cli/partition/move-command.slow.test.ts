@@ -64,7 +64,11 @@ it('partition move lists and cancels reassignments in progress', async () => {
   expect(await cli('partition move held --to 1,3')).toMatchObject({ exitCode: 0 })
   const [move] = jsonOf(await cli('partition move held --json'))
   expect(move).toEqual({
-    ...{ topic: 'held', partition: 0, replicas: [1, 3], adding: [3], removing: [] },
+    topic: 'held',
+    partition: 0,
+    replicas: [1, 3],
+    adding: [3],
+    removing: [],
     copied: 0,
   })
   expect((await cli('partition move held')).out).toMatch(/^TOPIC.*COPIED\nheld +0 +1 +- +3 +0%\n$/)

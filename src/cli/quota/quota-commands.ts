@@ -28,7 +28,10 @@ const CLUSTER_QUOTA_NAMES: ReadonlyMap<string, string> = new Map([
 
 const QUOTAS = {
   clients: [
-    ...['producer_byte_rate', 'consumer_byte_rate', 'request_percentage', 'controller_mutation_rate'],
+    'producer_byte_rate',
+    'consumer_byte_rate',
+    'request_percentage',
+    'controller_mutation_rate',
     ...CLUSTER_QUOTA_NAMES.values(),
   ],
   addresses: ['connection_creation_rate'],

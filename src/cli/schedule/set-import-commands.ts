@@ -188,7 +188,8 @@ async function scheduleImport({ io, json, output, http }: HttpContext, file: str
       `skipped ${exported.length - schedules.length} of ${exported.length} schedules, because they had no further runs when they were exported`,
     )
   for (let from = 0; from < lines.length; ) {
-    let [end, byteLength] = [from, 0]
+    let end = from
+    let byteLength = 0
     while (
       end < lines.length &&
       end - from < BATCH_SCHEDULES_MAX &&

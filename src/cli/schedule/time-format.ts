@@ -39,7 +39,8 @@ export function formatTimeOfDay(wallS: number): string {
  * more.
  */
 export function formatClockChange({ fromWallS, toWallS }: ClockChange): string {
-  const [from, to] = [formatWallTime(fromWallS), formatWallTime(toWallS)]
+  const from = formatWallTime(fromWallS)
+  const to = formatWallTime(toWallS)
   const spansFullDay = Math.abs(toWallS - fromWallS) >= 86_400
   return spansFullDay ? `${from} to ${to}` : `${formatTimeOfDay(fromWallS)} to ${formatTimeOfDay(toWallS)}`
 }

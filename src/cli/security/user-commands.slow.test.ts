@@ -98,7 +98,8 @@ describe('millrace user --files', () => {
   })
 
   it("copies http.url from the administrator's settings", async () => {
-    const [config, directory] = [join(testDirectory(), 'admin.properties'), join(testDirectory(), 'gina')]
+    const config = join(testDirectory(), 'admin.properties')
+    const directory = join(testDirectory(), 'gina')
     const line = 'http.url=https://broker.example:8443'
     writeFileSync(config, `${readFileSync(join(security, 'client.properties'), 'utf8')}${line}\n`)
     await cliAs(config, `user create gina --files ${directory}`)
@@ -126,7 +127,8 @@ describe('millrace user --files', () => {
   })
 
   it('also works with user passwd', async () => {
-    const [first, second] = [join(testDirectory(), 'dave'), join(testDirectory(), 'dave')]
+    const first = join(testDirectory(), 'dave')
+    const second = join(testDirectory(), 'dave')
     await admin(`user create dave --files ${first}`)
     const changed = await admin(`user passwd dave --files ${second} --json`)
     expect(jsonOf(changed)).toEqual([{ user: 'dave', changed: true, files: expect.any(Array) }])

@@ -17,7 +17,8 @@ it.runIf(hasGlibc)('returns the free memory between live buffers to the operatin
 })
 
 it('drops unused pooled buffers periodically', () => {
-  const [pool, environment] = [new BufferPool(MIB), new ManualEnvironment()]
+  const pool = new BufferPool(MIB)
+  const environment = new ManualEnvironment()
   pool.release(pool.acquire(MIB))
   BufferPool.trimAll()
   manageProcessMemory(environment)

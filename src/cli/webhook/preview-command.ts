@@ -42,7 +42,8 @@ async function webhookPreview(
   if (errorMessage) throw usageError(errorMessage)
   const headers = header.map(([name, text]) => ({ key: name, value: Buffer.from(text) }))
   const timestampMs = io.environment.wallMs()
-  const [partition, offset] = [0, 0]
+  const partition = 0
+  const offset = 0
   const source = { topicId: uuidFromRandom(io.environment.randomBytes(16)), partition }
   const message = {
     id: messageIdOf({ source, offset, leaderEpoch: 1, headers }),

@@ -117,7 +117,8 @@ export function verifyDelivery(
 
 function validateAge(ageMs: number, toleranceMs: number): string | null {
   if (Math.abs(ageMs) <= toleranceMs) return null
-  const [age, tolerance] = [formatDuration(Math.abs(ageMs)), formatDuration(toleranceMs)]
+  const age = formatDuration(Math.abs(ageMs))
+  const tolerance = formatDuration(toleranceMs)
   return ageMs > 0
     ? `the webhook signature matches but has expired: it is ${age} old and the tolerance is ${tolerance}`
     : `the webhook signature matches, but its timestamp is ${age} in the future: check the clocks of the broker and the receiver`
@@ -179,7 +180,8 @@ function isSignedBy(publicKey: string, signed: Buffer, signature: string): boole
 }
 
 function constantTimeEquals(received: string, expected: string): boolean {
-  const [a, b] = [Buffer.from(received), Buffer.from(expected)]
+  const a = Buffer.from(received)
+  const b = Buffer.from(expected)
   return a.length === b.length && timingSafeEqual(a, b)
 }
 

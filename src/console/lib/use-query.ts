@@ -47,6 +47,7 @@ export function useQuery<Data>(
     const { signal } = controller
     let timer = setTimeout(poll, debounceMs)
     let partial: Data | undefined
+    // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
     async function poll(): Promise<void> {
       if (document.hidden) return document.addEventListener('visibilitychange', poll, { once: true, signal })
       const timeout = AbortSignal.timeout(TIMEOUT_MS)

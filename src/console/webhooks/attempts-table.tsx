@@ -24,8 +24,9 @@ const RESULTS = {
 } as const
 const PAGE_SIZE = 25
 const FILTERS = ['failed', 'dead', 'delivered'] as const
-/** The characters of a long message ID that a row shows. Generated IDs differ at the end. */
-const [ID_HEAD, ID_TAIL] = [4, 12]
+/** A row shows this many first and last characters of a long message ID. Generated IDs differ at the end. */
+const ID_HEAD = 4
+const ID_TAIL = 12
 
 /** The filters and position of a list of delivery attempts. */
 export interface AttemptSearch {
@@ -58,7 +59,8 @@ interface AttemptsProps {
 
 /** Returns the search that the controls of `AttemptsTable` have stored in the URL. */
 export function attemptSearch(): AttemptSearch {
-  const [cursor, message] = [parameter('cursor'), parameter('filter').trim()]
+  const cursor = parameter('cursor')
+  const message = parameter('filter').trim()
   const state = FILTERS.find((each) => each === parameter('state'))
   return { ...(cursor && { cursor }), ...(message && { message }), ...(state && { state }) }
 }

@@ -102,7 +102,8 @@ export function runMessageDigest(
   countMax = DIGEST_MESSAGES_MAX,
 ): SourceDigest {
   const parts = new Map<number, unknown[]>()
-  let [count, byteLength] = [0, 0]
+  let count = 0
+  let byteLength = 0
   return {
     add({ bytes, keyPosition, keyLength, valuePosition, valueLength }) {
       const partition = partitionOf(

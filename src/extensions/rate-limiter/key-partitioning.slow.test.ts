@@ -193,10 +193,8 @@ describe('a domain that is partitioned by key', () => {
 
   it('charges a batch with an Idempotency-Key once, whatever the broker has cached', async () => {
     const init = { headers: { 'idempotency-key': 'once' } }
-    const [first, second] = [
-      await domainWith('one', { api: HOURLY }),
-      await domainWith('two', { api: HOURLY }),
-    ]
+    const first = await domainWith('one', { api: HOURLY })
+    const second = await domainWith('two', { api: HOURLY })
     for (const { remaining } of [first, first, second]) expect(await remaining({}, init)).toEqual(each(2))
     redis.disconnect()
     await broker.restart()

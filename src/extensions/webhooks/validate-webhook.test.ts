@@ -16,7 +16,9 @@ function rsaKey(bits: number): KeyObject {
   const encode = (value: bigint) => Buffer.from(value.toString(16), 'hex').toString('base64url')
   const factor = 2n ** BigInt(bits / 2) - 1n
   // Node.js 26 checks that the modulus is the product of the factors.
-  const [n, p, q] = [encode(factor * (factor - 2n)), encode(factor), encode(factor - 2n)]
+  const n = encode(factor * (factor - 2n))
+  const p = encode(factor)
+  const q = encode(factor - 2n)
   return createPrivateKey({
     format: 'jwk',
     key: { kty: 'RSA', e: 'AQAB', n, d: n, p, q, dp: p, dq: p, qi: p },

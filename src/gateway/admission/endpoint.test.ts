@@ -21,7 +21,8 @@ function setUp(
       { environment, logger, admission, descriptors },
       { connectionsLimitName: 'max', connectionsMax },
     )
-  const [http, redis] = [endpointOf('http'), endpointOf('redis')]
+  const http = endpointOf('http')
+  const redis = endpointOf('redis')
   const closed: string[] = []
   /**
    * Opens a test connection and logs in `user`, unless that is null. Returns the connection's slot and the

@@ -48,7 +48,8 @@ test("a request runs in the next event loop iteration, however long another user
 
 test('users with cheap and with expensive requests get the same time', () => {
   const loop = new ManualEventLoop()
-  const [cheap, expensive] = [loop.flood(0.125), loop.flood(5)]
+  const cheap = loop.flood(0.125)
+  const expensive = loop.flood(5)
   loop.iterate(500)
   expect(cheap.usedMs / expensive.usedMs).toBeCloseTo(1, 0.7)
 })
@@ -134,7 +135,8 @@ test('a flood gets shorter time slices while a sparse queue is in use, and full 
 
 test("a backlog yields to its own user's new connections, and not to another user's", () => {
   const loop = new ManualEventLoop()
-  const [fleet, other] = [loop.flood(0.125), loop.flood(0.125)]
+  const fleet = loop.flood(0.125)
+  const other = loop.flood(0.125)
   loop.iterate(200)
   fleet.usedMs = 0
   other.usedMs = 0

@@ -222,7 +222,8 @@ it('aborts long polls and streams within a second after their API key is revoked
     if (principal === null || revoked.has(principal.name)) return null
     return { ...principal, isRevoked: () => revoked.has(principal.name) }
   }
-  const [started, aborted]: [string[], string[]] = [[], []]
+  const started: string[] = []
+  const aborted: string[] = []
   const waiting: HttpRoute = {
     method: 'GET',
     path: '/answers/:user',
@@ -277,7 +278,8 @@ it('aborts long polls and streams within a second after their API key is revoked
 })
 
 it('rejects a request whose API key is revoked before the body is complete', async () => {
-  let [isAuthenticated, isRevoked] = [false, false]
+  let isAuthenticated = false
+  let isRevoked = false
   const byToken: Authenticator['verifyToken'] = async () => {
     isAuthenticated = true
     return { name: 'ann', scope: null, isRevoked: () => isRevoked }

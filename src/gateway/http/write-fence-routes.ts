@@ -103,8 +103,14 @@ const DOCS = {
     example: {
       request: { step: 'fence', cluster_id: CLUSTER_ID, reason: REASON },
       response: {
-        ...{ cluster_id: CLUSTER_ID, fence: FENCED, fence_id: '9c1f04e7b2a85d3360fe1a42', replaced: false },
-        ...{ replaced_by: null, down_brokers: [3], obstacle: null, secrets_key_ids: ['5be0c41d97a2'] },
+        cluster_id: CLUSTER_ID,
+        fence: FENCED,
+        fence_id: '9c1f04e7b2a85d3360fe1a42',
+        replaced: false,
+        replaced_by: null,
+        down_brokers: [3],
+        obstacle: null,
+        secrets_key_ids: ['5be0c41d97a2'],
       },
     },
   },

@@ -17,7 +17,8 @@ it('buffers bytes until they are dropped, and releases its memory when empty', (
 
 it('rejects an append beyond the memory limit and keeps the buffered bytes', () => {
   const account = new ByteAccount(1_000)
-  const [first, second] = [new RespInputBuffer(account), new RespInputBuffer(account)]
+  const first = new RespInputBuffer(account)
+  const second = new RespInputBuffer(account)
   expect(first.append(Buffer.alloc(900, 'x'), 0, 900)).toBe(true)
   expect(second.append(Buffer.alloc(200), 0, 200)).toBe(false)
   expect(first.append(Buffer.alloc(200), 0, 200)).toBe(false)

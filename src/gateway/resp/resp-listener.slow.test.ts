@@ -197,7 +197,9 @@ describe('RESP connection', () => {
 describe('RESP listener', () => {
   it('completes a pipeline that exceeds the input buffer, if the client reads only after writing it all', async () => {
     const connection = (await startListener()).client()
-    const [word, padding, count] = ['w'.repeat(1_000), ' '.repeat(3_000), 14_000]
+    const word = 'w'.repeat(1_000)
+    const padding = ' '.repeat(3_000)
+    const count = 14_000
     connection.socket.pause()
     await new Promise((resolve) =>
       connection.socket.write(`ECHO ${word}${padding}\r\n`.repeat(count), resolve),
@@ -210,7 +212,8 @@ describe('RESP listener', () => {
   it('rejects the rest of a pipeline whose replies do not fit, so that the client does not resend it', async () => {
     const { client, environment } = await startListener()
     const connection = client()
-    const [word, count] = ['w'.repeat(10_000), 6_000]
+    const word = 'w'.repeat(10_000)
+    const count = 6_000
     connection.socket.pause()
     connection.socket.write(`*2\r\n$4\r\nECHO\r\n$${word.length}\r\n${word}\r\n`.repeat(count))
     await until(() => {
@@ -249,7 +252,8 @@ describe('RESP listener', () => {
 
   it('times out incomplete commands, and connections that are idle for an hour', async () => {
     const { client, environment } = await startListener()
-    const [unfinished, idle] = [client(), client()]
+    const unfinished = client()
+    const idle = client()
     await idle.send('PING\r\n', '\r\n')
     await unfinished.send('PING\r\nPIN', '\r\n')
     environment.advance(60_000)
@@ -264,7 +268,8 @@ describe('RESP listener', () => {
 
   it('waits for pending replies on shutdown until the grace period ends', async () => {
     const { pending, client, environment, listener } = await startListener()
-    const [completed, hanging] = [client(), client()]
+    const completed = client()
+    const hanging = client()
     completed.socket.write('SLOW a\r\n')
     await until(() => pending.length === 1)
     hanging.socket.write('SLOW b\r\n')

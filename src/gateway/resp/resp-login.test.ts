@@ -74,10 +74,8 @@ it('closes a connection that does not authenticate within 10 s', async () => {
   const entry = fakeAccessControl(new Set(['ann read counter web']))
   const dependencies = { host: '127.0.0.1', port: 0, commands: [get], logger: silentLogger }
   const timedListener = await RespListener.open({ ...dependencies, environment, security: entry })
-  const [anonymous, ann] = [
-    connect(timedListener.port, '127.0.0.1'),
-    connect(timedListener.port, '127.0.0.1'),
-  ]
+  const anonymous = connect(timedListener.port, '127.0.0.1')
+  const ann = connect(timedListener.port, '127.0.0.1')
   anonymous.write('PING\r\n')
   ann.write('AUTH ann ann\r\n')
   for (const socket of [anonymous, ann]) await once(socket, 'data')

@@ -5,7 +5,8 @@ const assignmentOf = (topic: string, length: number): Buffer =>
   encodeAssignment(Array.from({ length }, (_, partition) => ({ topic, partition })))
 
 it('limits the partitions of all members of a group together', () => {
-  const [bytes, budget] = [assignmentOf('orders', 60_000), groupBudget()]
+  const bytes = assignmentOf('orders', 60_000)
+  const budget = groupBudget()
   expect(decodeAssignment(bytes, budget).length).toBe(60_000)
   expect(() => decodeAssignment(bytes, budget)).toThrow('would exceed the limit')
 })

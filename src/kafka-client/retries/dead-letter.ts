@@ -156,7 +156,8 @@ export function parseDeadLetterInfo(letter: ConsumedRecord): DeadLetterInfo | nu
   const origin = parseShareOrigin(headers)
   if (origin !== null) {
     const { topic, partition, offset } = origin
-    const [reason, group] = [text(`${SHARE_PREFIX}message`), text(`${SHARE_PREFIX}group`)]
+    const reason = text(`${SHARE_PREFIX}message`)
+    const group = text(`${SHARE_PREFIX}group`)
     return { topic, partition, offset, reason, error: null, group, redrives: 0 }
   }
   const readInteger = (connect: string, spring: string): number | null => {

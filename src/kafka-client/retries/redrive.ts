@@ -222,6 +222,7 @@ export class Redrive {
   }
 
   /** Resends a batch of dead-lettered records and commits their offsets in one transaction. */
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   async #redriveBatch(
     source: DeadLetterPartition,
     range: RedriveRange,

@@ -47,7 +47,9 @@ function buildLog({ batches, truncated }: LogInput, isTimeOrdered: boolean) {
   const aborted: { producerId: number; firstOffset: number }[] = []
   const matches: number[] = []
   const markers: Buffer[] = []
-  let [end, segment, timestamp] = [0, 0, 10_000]
+  let end = 0
+  let segment = 0
+  let timestamp = 10_000
   const append = (bytes: Buffer) => {
     stampBatch(bytes, 0, end, 0)
     stored.push({ bytes, segment })

@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest'
 import { formatKeyFile, Keyring, keyIdOf, parseKeyFile } from './keyring.ts'
 
-const [first, second] = [Buffer.alloc(32, 1), Buffer.alloc(32, 2)]
+const first = Buffer.alloc(32, 1)
+const second = Buffer.alloc(32, 2)
 
 it('a secret decrypts only with its key, in its context, and unmodified', () => {
   const keyring = new Keyring([first])

@@ -20,8 +20,14 @@ const heartbeats: fc.Arbitrary<CoalescedHeartbeat> = fc.record(
     announced: fc.array(
       fc.record(
         {
-          ...{ handle: count, topicId, partition: count, from: name, to: name },
-          ...{ term: count, commit, startOffset: count },
+          handle: count,
+          topicId,
+          partition: count,
+          from: name,
+          to: name,
+          term: count,
+          commit,
+          startOffset: count,
         },
         { noNullPrototype: true },
       ),

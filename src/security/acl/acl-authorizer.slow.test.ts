@@ -223,6 +223,7 @@ describe('random ACL and role changes', () => {
     )
     let checkCount = 0
     fc.assert(
+      // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
       fc.property(fc.array(step, { maxLength: 12 }), fc.boolean(), (steps, isOpen) => {
         const store = new MemoryAccessStore()
         const model = new ReferenceAuthorizer(isOpen)

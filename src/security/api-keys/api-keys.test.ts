@@ -12,7 +12,8 @@ async function createKey(keys: ApiKeys, overrides: Partial<Parameters<ApiKeys['c
 }
 
 it('stores only the hash of a key and accepts the key until it expires', async () => {
-  const [store, environment] = [new MemoryAccessStore(), new ManualEnvironment()]
+  const store = new MemoryAccessStore()
+  const environment = new ManualEnvironment()
   const keys = new ApiKeys(store, environment)
   const { key } = await createKey(keys, { lifetimeMs: 1_000 })
   expect(
@@ -37,7 +38,8 @@ it('never generates an ID that looks like a command-line flag', async () => {
 it('invalidates a principal when its key expires or is revoked', async () => {
   const environment = new ManualEnvironment()
   const keys = new ApiKeys(new MemoryAccessStore(), environment)
-  const [short, long] = [await createKey(keys, { lifetimeMs: 1_000 }), await createKey(keys)]
+  const short = await createKey(keys, { lifetimeMs: 1_000 })
+  const long = await createKey(keys)
   const principals = [short, long].map(({ key }) => keys.principalOf(key)!)
   const areInvalid = (): boolean[] => principals.map((principal) => principal.isRevoked!())
   expect(areInvalid()).toEqual([false, false])

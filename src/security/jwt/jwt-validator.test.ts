@@ -68,7 +68,8 @@ describe('signed JWTs', () => {
 
   it('rejects a header that could contain a key that V8 would not hash', async () => {
     const { validator, sign, issuer, environment } = await createFixture()
-    const [allowed, tooLong] = ['k'.repeat(11_000), 'k'.repeat(13_000)]
+    const allowed = 'k'.repeat(11_000)
+    const tooLong = 'k'.repeat(13_000)
     issuer.text = await jwksOf({ [allowed]: first, [tooLong]: first })
     environment.advance(TIMES.refreshMs)
     expect(await validator.validate(await sign({}, allowed))).toMatchObject({ isValid: true })

@@ -3,7 +3,9 @@ import { expect, it } from 'vitest'
 import { createClusterMechanism, NONCE_BYTES, respondToClusterChallenge } from './cluster-mechanism.ts'
 
 it('rejects a forged, reflected, truncated or replayed proof', async () => {
-  const [key, binding, nonce] = [randomBytes(32), randomBytes(32), randomBytes(NONCE_BYTES)]
+  const key = randomBytes(32)
+  const binding = randomBytes(32)
+  const nonce = randomBytes(NONCE_BYTES)
   const mechanism = createClusterMechanism(() => key, randomBytes)
   const proofs: Buffer[] = []
   const logIn = async (choose: (proof: Buffer, challenge: Buffer) => Buffer) => {

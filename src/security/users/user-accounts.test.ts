@@ -64,7 +64,8 @@ describe('user account', () => {
     })
     const keys = new ApiKeys(store, new ManualEnvironment())
     for (const user of ['alice', 'bob']) {
-      const [short, long] = [await scramKeys('one'), await scramKeys('two', SHA_512)]
+      const short = await scramKeys('one')
+      const long = await scramKeys('two', SHA_512)
       const both = [[SHA_256, short] as const, [SHA_512, long] as const]
       await accounts.change([{ user, keys: both }])
     }

@@ -112,7 +112,8 @@ describe('a timer queue', () => {
 
   it('retries timers that the listener rejects without delaying other queues', () => {
     const { environment, open, startMs } = createFixture()
-    const [busy, idle] = [open(), open()]
+    const busy = open()
+    const idle = open()
     for (const { queue } of [busy, idle]) {
       queue.start()
       for (let id = 0; id < 1500; id++) queue.add(startMs + 10, id)
@@ -130,7 +131,8 @@ describe('a timer queue', () => {
 
   it('discards its timers on close, even if closed from a timer callback', () => {
     const { environment, open, startMs } = createFixture()
-    const [first, second] = [open(), open()]
+    const first = open()
+    const second = open()
     for (const { queue } of [first, second]) {
       queue.start()
       for (let id = 0; id < 3000; id++) queue.add(startMs + 10, id)

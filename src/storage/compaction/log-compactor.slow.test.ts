@@ -99,8 +99,12 @@ describe('compaction', () => {
     const limits = { limitOffset: 40, nowMs: NOW_MS, lagMsMin: 0, lagMsMax: 0 }
     const { endOffset } = (await compaction.findCandidate(limits))!
     const run = {
-      ...{ endOffset, nowMs: NOW_MS, deleteRetentionMs: 0, offsetMapBytesMax: 1024 * 1024 },
-      ...{ bytesPerSecondMax: Number.POSITIVE_INFINITY, isLastOfProducer: () => false },
+      endOffset,
+      nowMs: NOW_MS,
+      deleteRetentionMs: 0,
+      offsetMapBytesMax: 1024 * 1024,
+      bytesPerSecondMax: Number.POSITIVE_INFINITY,
+      isLastOfProducer: () => false,
       isStopped: () => opened.log.compactedTo > 0,
       persistCleanedEnd: async () => {},
     }

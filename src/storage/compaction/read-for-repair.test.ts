@@ -50,7 +50,8 @@ function repairFirstSegment({ log, environment }: CompactedLog, source: Compacte
 }
 
 test('repair from a less compacted replica does not resurrect aborted records or deleted keys', async () => {
-  const [target, source] = [await openReplica(), await openReplica()]
+  const target = await openReplica()
+  const source = await openReplica()
   await compact(target.log, target.producers, persistProgress(target))
   expect(await repairFirstSegment(target, source)).toBe('repaired')
   const bytes = target.fileSystem.peek('/data/t-0/00000000000000000000.log')

@@ -28,12 +28,10 @@ export class SipHash128 {
    */
   constructor(key: Buffer) {
     assert(key.length === SIP_KEY_BYTES, 'a SipHash key must be 16 bytes long')
-    const [low0, high0, low1, high1] = [
-      readInt32LE(key, 0),
-      readInt32LE(key, 4),
-      readInt32LE(key, 8),
-      readInt32LE(key, 12),
-    ]
+    const low0 = readInt32LE(key, 0)
+    const high0 = readInt32LE(key, 4)
+    const low1 = readInt32LE(key, 8)
+    const high1 = readInt32LE(key, 12)
     this.#initial = Int32Array.of(
       low0 ^ 0x70736575,
       high0 ^ 0x736f6d65,

@@ -224,7 +224,12 @@ function logRecovery({ logger }: LogContext, log: Log, report: RecoveryReport): 
     : `stop the broker, then restore the files, or discard the lost records with 'millrace log repair ${log.path} --accept-loss'`
   for (const { baseOffset, endOffset } of log.corruptRanges.overlapping(log.startOffset, log.endOffset))
     logger.error('a segment file is missing or truncated; fetching its records returns CORRUPT_MESSAGE', {
-      ...{ topic, partition, path: log.path, firstOffset: baseOffset, lastOffset: endOffset - 1, action },
+      topic,
+      partition,
+      path: log.path,
+      firstOffset: baseOffset,
+      lastOffset: endOffset - 1,
+      action,
     })
   if (error?.kind === 'missing')
     logger.error('partition directory is missing; the partition is offline', {

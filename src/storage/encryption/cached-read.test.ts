@@ -9,7 +9,9 @@ import { encryptSegments } from './encrypted-file-system.ts'
 it('decrypts a synchronous read from the page cache', async () => {
   const directory = mkdtempSync(`${tmpdir()}/millrace-`)
   onTestFinished(() => rmSync(directory, { recursive: true }))
-  const [key, content, target] = [randomBytes(32), randomBytes(9000), Buffer.alloc(5000)]
+  const key = randomBytes(32)
+  const content = randomBytes(9000)
+  const target = Buffer.alloc(5000)
   const fileSystem = encryptSegments(nodeFileSystem, { currentId: 1, get: () => key }, randomBytes)
   await withFile(fileSystem, `${directory}/00000000000000000000.log`, 'create', async (file) => {
     await writeFully(file, [content], 0)

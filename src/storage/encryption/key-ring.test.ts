@@ -5,7 +5,8 @@ import { MemoryFileSystem } from '../files/memory-file-system.ts'
 import { openEncryptedDirectory } from './encrypted-directory.ts'
 import { KEY_RING_NAMES } from './unencrypted-directory.ts'
 
-const [OLD, NEW] = [randomBytes(32), randomBytes(32)]
+const OLD = randomBytes(32)
+const NEW = randomBytes(32)
 
 async function open(disk: MemoryFileSystem, ...keys: Buffer[]) {
   const { fileSystem, ring } = await openEncryptedDirectory(disk, '/d', keys, randomBytes)

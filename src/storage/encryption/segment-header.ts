@@ -62,11 +62,9 @@ export function decodeHeader(header: Buffer): KeyStream[] {
   for (let first = STREAM_BYTES; first < HALF_BYTES; first += STREAM_BYTES) {
     const at = [first, first + HALF_BYTES].find(isValid)
     if (at === undefined) break
-    const [keyId, start, end] = [
-      header.readUInt32BE(at),
-      header.readUInt32BE(at + 4),
-      header.readUInt32BE(at + 8),
-    ]
+    const keyId = header.readUInt32BE(at)
+    const start = header.readUInt32BE(at + 4)
+    const end = header.readUInt32BE(at + 8)
     streams.push({ keyId, start, end, salt: Buffer.from(header.subarray(at + 12, at + CRC_POSITION)) })
   }
   return streams

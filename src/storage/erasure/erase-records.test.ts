@@ -141,7 +141,8 @@ it.each(['0.torn', 'log.torn', 'log.cleaned'])(
 )
 
 it('patches a damaged batch from a replica that has erased the same records', async () => {
-  const [source, target] = [await openWithMarker(), await openWithMarker()]
+  const source = await openWithMarker()
+  const target = await openWithMarker()
   for (const { log } of [source, target]) await erase(log)
   const path = target.log.segmentPathOf(0)
   const intact = Buffer.from(target.fileSystem.peek(path))

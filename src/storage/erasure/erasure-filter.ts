@@ -161,7 +161,9 @@ class KeyTable {
 
   /** Inserts hashes as the entries from `first` on, and returns the next entry. */
   #insert(hashes: DataView, first: number): number {
-    const [words, heads, next] = [this.#words, this.#heads, this.#next]
+    const words = this.#words
+    const heads = this.#heads
+    const next = this.#next
     const end = first + hashes.byteLength / KEY_HASH_BYTES
     for (let at = 0, word = first * HASH_WORDS; word < end * HASH_WORDS; at += 4)
       words[word++] = hashes.getInt32(at, true)

@@ -14,7 +14,8 @@ it.each([
   ['the default binding', 'the fallback', installed, fallback],
 ])('a lock taken by %s excludes %s until the file is closed', (_first, _second, lockFirst, lockSecond) => {
   const path = join(testDirectory(), 'lock')
-  const [first, second] = [openSync(path, 'w'), openSync(path, 'w')]
+  const first = openSync(path, 'w')
+  const second = openSync(path, 'w')
   expect(lockFirst(first)).toBe(true)
   expect(lockSecond(second)).toBe(false)
   closeSync(first)

@@ -15,13 +15,17 @@ function createDisk(): MemoryFileSystem {
 it.each([1, 2, 3, 4, 5])(
   'behaves like a copy of the disk, and leaves the disk unchanged: seed %i',
   async (seed) => {
-    const [disk, copy, random] = [createDisk(), createDisk(), seededRandom(seed)]
+    const disk = createDisk()
+    const copy = createDisk()
+    const random = seededRandom(seed)
     const overlay = overlayFileSystem(disk)
     const below = (end: number) => Math.floor(random() * end)
     for (let step = 0; step < 60; step++) {
       const directory = `/d/${'abc'[below(3)]}`
-      const [path, other] = [`${directory}/${below(3)}`, `${directory}/${below(3)}`]
-      const [position, bytes] = [below(14_000), Buffer.alloc(1 + below(9000), below(2) * step)]
+      const path = `${directory}/${below(3)}`
+      const other = `${directory}/${below(3)}`
+      const position = below(14_000)
+      const bytes = Buffer.alloc(1 + below(9000), below(2) * step)
       const write = (mode: 'update' | 'create' | 'append-or-create') => (each: FileSystem) =>
         withFile(each, path, mode, (file) => writeFully(file, [bytes.subarray(0, 9), bytes], position))
       const operations = [

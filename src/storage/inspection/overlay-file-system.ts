@@ -125,7 +125,8 @@ function openContents(contents: FileContents, source: OpenFile | null): OpenFile
     let at = position
     for (const buffer of buffers)
       for (let rest = buffer; rest.length > 0; ) {
-        const [index, inPage] = [pageOf(at), at % PAGE_BYTES]
+        const index = pageOf(at)
+        const inPage = at % PAGE_BYTES
         const part = rest.subarray(0, PAGE_BYTES - inPage)
         const page = stored.subarray(at - inPage - start, at - inPage - start + PAGE_BYTES)
         if (pages.has(index) || !isReadable || !part.equals(page.subarray(inPage, inPage + part.length)))

@@ -113,6 +113,7 @@ function createWalk(
     start: number,
     end: number,
     visit: BatchVisitor,
+    // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   ): Promise<number> => {
     const pooledChunk = chunkPool.acquire(WALK_CHUNK_BYTES)
     let chunk = pooledChunk

@@ -53,7 +53,8 @@ it.each(['first writes', 'rolls', 'a checkpoint'])('syncs four segments at a tim
   const { environment, directory, create, holdSyncs, appendToAll } = await setUp(20, {
     segmentBytesMax: 1000,
   })
-  const [other, internal] = [await create('other'), await create('__internal')]
+  const other = await create('other')
+  const internal = await create('__internal')
   await appendFlushed(other)
   if (work !== 'first writes') await appendToAll()
   const { paths, release } = holdSyncs(/\/t-.*\.log$/)

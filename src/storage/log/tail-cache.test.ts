@@ -63,7 +63,8 @@ describe('TailCache', () => {
     ['another log drops its batches early', (busy: LogTailCache) => fill(busy, 8)],
   ])('keeps no more memory alive than its capacity if %s', (_, between) => {
     const cache = new TailCache(1e6)
-    const [quiet, busy] = [cache.createLogCache(), cache.createLogCache(2)]
+    const quiet = cache.createLogCache()
+    const busy = cache.createLogCache(2)
     for (let offset = 0; offset < 2000; offset++) {
       quiet.add(Buffer.alloc(100), offset, offset + 1, SEGMENT, offset * 100)
       between(busy)

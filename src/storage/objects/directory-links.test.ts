@@ -11,7 +11,8 @@ import { openObjectStore } from './open-store.ts'
 const lock = async (store: ObjectStore) => (await store.lock('test', 0, () => {})).release()
 
 async function repository() {
-  const [path, outside] = [testDirectory(), testDirectory()]
+  const path = testDirectory()
+  const outside = testDirectory()
   mkdirSync(`${path}/backups`)
   writeFileSync(`${outside}/file`, 'untouched')
   return { path, outside, store: await openObjectStore(path, {}, systemEnvironment) }

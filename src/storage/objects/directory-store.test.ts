@@ -67,7 +67,8 @@ it('lists in the order of the keys, as S3 does', async () => {
 })
 
 it('does not list what a symbolic link points to', async () => {
-  const [path, outside] = [testDirectory(), testDirectory()]
+  const path = testDirectory()
+  const outside = testDirectory()
   writeFileSync(`${outside}/file`, '')
   symlinkSync(outside, `${path}/link`)
   symlinkSync('loop', `${path}/loop`)

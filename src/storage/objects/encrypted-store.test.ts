@@ -77,7 +77,8 @@ it.each<[string, (stored: Buffer, other: Buffer) => Buffer]>([
 })
 
 it('yields to the event loop while it encrypts and decrypts the parts of an object', async () => {
-  let [nowMs, pauses] = [0, 0]
+  let nowMs = 0
+  let pauses = 0
   const setTimer = (_: number, callback: () => void) => {
     pauses++
     return systemEnvironment.setTimer(0, callback)

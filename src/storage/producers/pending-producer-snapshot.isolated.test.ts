@@ -132,6 +132,7 @@ describe('PendingProducerSnapshot', () => {
       { weight: 1, arbitrary: fc.record({ kind: fc.constant('commit' as const), lag: fc.nat(20) }) },
     )
     await fc.assert(
+      // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
       fc.asyncProperty(fc.array(step, { maxLength: 60, size: 'max' }), async (steps) => {
         const fixture = new Fixture(600)
         let highWatermark = 0

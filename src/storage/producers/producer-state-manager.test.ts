@@ -203,6 +203,7 @@ describe('sequence validation', () => {
       start: fc.constantFrom(0, SEQUENCE_MAX - 3),
     })
     fc.assert(
+      // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const log = new Driver()
         const written = new Map<

@@ -25,7 +25,8 @@ describe('ProducerTable', () => {
   it('copies a slab on the first write only while snapshots reference it', () => {
     const table = tableOf(SLAB_PRODUCERS_MAX + 1)
     const before = table.slab(0)
-    const [first, second] = [table.takeSnapshot(), table.takeSnapshot()]
+    const first = table.takeSnapshot()
+    const second = table.takeSnapshot()
     const copy = table.writableSlab(0)
     expect(copy).not.toBe(before)
     expect(table.slab(0)).toBe(copy)

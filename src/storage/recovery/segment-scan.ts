@@ -49,6 +49,7 @@ export interface SegmentScanOptions {
  * and the base offset and leader epoch, which the CRC does not cover. Resolves to the position at which the
  * scan stopped and the error found there, or a null error if all batches were valid.
  */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export async function scanSegment(
   file: OpenFile,
   start: number,

@@ -44,7 +44,8 @@ async function observe(disk: MemoryFileSystem) {
 }
 
 it('every file from another data directory is detected, or has no effect', async () => {
-  const [own, other] = [await diskOf(1), await diskOf(2)]
+  const own = await diskOf(1)
+  const other = await diskOf(2)
   const expected = await observe(own)
   const detected: string[] = []
   for (const folder of ['/data', '/data/t-0'])

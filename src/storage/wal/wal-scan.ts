@@ -128,6 +128,7 @@ function withWindow<T>(
 
 /** Finds the valid rounds of a file, including those after damage. */
 export function scanWalFile(fileSystem: FileSystem, path: string, hasMarker: boolean): Promise<ScannedFile> {
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   return withWindow(fileSystem, path, async (window) => {
     const { byteLength } = window
     const isHeld = isHeldPath(path)

@@ -283,8 +283,14 @@ const membership: Sample = async (site) => {
 
 /** The samples of topics, groups, security and the cluster, in the order in which they run. */
 export const KAFKA_SAMPLES = {
-  ...{ membership, records, compaction, transactions, groups },
-  ...{ security, tieredStorage, erasure },
+  membership,
+  records,
+  compaction,
+  transactions,
+  groups,
+  security,
+  tieredStorage,
+  erasure,
   // After the erasure, which replaces the log entries of the share state with a checkpoint.
   shareGroups,
 }

@@ -139,8 +139,12 @@ const jobs: Sample = async (site) => {
   const rate_limit = { limit: 100, window: '1d' }
   await createTopic(site, 'emails.dlq')
   await site.http('PUT queues/emails', {
-    ...{ rate_limit, group_rate_limit: rate_limit, group_concurrency: 9 },
-    ...{ retry: { attempts: 2, delay_ms: HOUR_MS }, dead_letter: 'emails.dlq', timeout_ms: HOUR_MS },
+    rate_limit,
+    group_rate_limit: rate_limit,
+    group_concurrency: 9,
+    retry: { attempts: 2, delay_ms: HOUR_MS },
+    dead_letter: 'emails.dlq',
+    timeout_ms: HOUR_MS,
   })
   const enqueue = async (payload: unknown, fields = {}) =>
     (await site.http<{ id: string }>('POST queues/emails/jobs', { payload, ...fields })).id
@@ -323,7 +327,9 @@ const links: Sample = async (site) => {
   await site.http('POST counters/global/home/uniques', ['near'])
   await site.http('GET counters/global/home/uniques?window=1d')
   await site.http('PUT links/east', {
-    ...{ bootstrap: [`127.0.0.1:${source.port}`], topics: ['*'], groups: ['*'] },
+    bootstrap: [`127.0.0.1:${source.port}`],
+    topics: ['*'],
+    groups: ['*'],
     services: { urls: [source.httpUrl], counters: ['global'] },
   })
   const home = () => site.http<{ value: string }>('GET counters/global/home')
@@ -354,6 +360,15 @@ const pendingWork: Sample = async () => [
 
 /** The samples of the built-in services and of links, in the order in which they run. */
 export const SERVICE_SAMPLES = {
-  ...{ limits, counters, locks, delayedRecords, jobs, schedules, webhooks, keyspace },
-  ...{ outboxRows, links, pendingWork },
+  limits,
+  counters,
+  locks,
+  delayedRecords,
+  jobs,
+  schedules,
+  webhooks,
+  keyspace,
+  outboxRows,
+  links,
+  pendingWork,
 }

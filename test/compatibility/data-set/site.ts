@@ -142,7 +142,11 @@ export class Site {
     }
     await loadCompression()
     const starting = MemoryBroker.start(settings, {
-      ...{ environment, logger, fileSystem, sender, hashPassword: saltPassword },
+      environment,
+      logger,
+      fileSystem,
+      sender,
+      hashPassword: saltPassword,
       services: BUILT_IN_SERVICES.map((service) => service.clone()),
       archiveStore: new DirectoryStore('/archive', archiveDisk, environment),
     })
@@ -226,8 +230,10 @@ export class Site {
 
   /** Fetches partition 0, and resolves to its offsets, all its records, and the committed values. */
   async records(topic: string) {
-    const [start, end] = [await this.offsetAt(topic, -2), await this.offsetAt(topic, -1)]
-    const [records, committed]: [string[], string[]] = [[], []]
+    const start = await this.offsetAt(topic, -2)
+    const end = await this.offsetAt(topic, -1)
+    const records: string[] = []
+    const committed: string[] = []
     for (let fetchOffset = start, stableOffset = end; fetchOffset < stableOffset; ) {
       const options = { isolationLevel: 1, maxWaitMs: 100 }
       const fetched = await this.space.done(fetchOne(this.wire, topic, { fetchOffset }, options))

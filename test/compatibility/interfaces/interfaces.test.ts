@@ -39,7 +39,8 @@ describe('the comparison of OpenAPI documents', () => {
     return { paths: { '/a': { put } }, components: { schemas: { In: request, Out: response } } }
   }
   const object = (a: Schema, rest: Schema = {}): Schema => ({ type: 'object', properties: { a }, ...rest })
-  const [STRING, NULLABLE] = [{ type: 'string' }, { type: ['string', 'null'] }]
+  const STRING = { type: 'string' }
+  const NULLABLE = { type: ['string', 'null'] }
 
   it.each<[before: Schema, after: Schema, inRequest: string | null, inResponse: string | null]>([
     [object(STRING), object(STRING, { properties: { a: STRING, b: STRING } }), null, null],

@@ -88,7 +88,8 @@ class Comparison {
 
   /** Each form of an old request must fit a new form, and each form of a new response an old one. */
   *#schema(direction: Direction, at: string, before: Schema, after: Schema): Generator<string> {
-    const [old, now] = [formsOf(before, this.#released), formsOf(after, this.#current)]
+    const old = formsOf(before, this.#released)
+    const now = formsOf(after, this.#current)
     const compare = (one: Schema, other: Schema) => [...this.#form(direction, at, one, other)]
     for (const form of direction === 'request' ? old : now) {
       const candidates = (direction === 'request' ? now : old).filter((other) => fitsType(form, other))
@@ -102,9 +103,11 @@ class Comparison {
     }
   }
 
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   *#form(direction: Direction, at: string, before: Schema, after: Schema): Generator<string> {
     const isRequest = direction === 'request'
-    const [oldValues, values] = [valuesOf(before), valuesOf(after)]
+    const oldValues = valuesOf(before)
+    const values = valuesOf(after)
     if (isRequest && values !== undefined && oldValues === undefined) yield `${at} became an enum`
     for (const value of oldValues ?? [])
       if (values !== undefined && !values.includes(value)) yield `${at} lost the value ${value}`

@@ -135,7 +135,8 @@ function* python(): Generator<string> {
 
 function* java(): Generator<string> {
   for (const path of sourcesIn('sdk/java/src/main/java', /\.java$/)) {
-    const [text, name] = [read(path), basename(path, '.java')]
+    const text = read(path)
+    const name = basename(path, '.java')
     if (!/^public /m.test(text)) continue
     yield `java ${name}`
     const components = found(text, /public record \w+(?:<\w+>)?\(([^)]*)\)/g).join()

@@ -102,7 +102,8 @@ export class Cluster {
     const path = join(process.cwd(), name)
     mkdirSync(path)
     chmodSync(path, 0o777)
-    const [size, common] = [{ storage: '1Gi' }, { accessModes: ['ReadWriteMany'], storageClassName: '' }]
+    const size = { storage: '1Gi' }
+    const common = { accessModes: ['ReadWriteMany'], storageClassName: '' }
     const object = (kind: string, spec: object) => ({ apiVersion: 'v1', kind, metadata: { name }, spec })
     await create(
       object('PersistentVolume', { ...common, capacity: size, hostPath: { path } }),

@@ -74,7 +74,8 @@ export async function currentValues(query: string): Promise<number[]> {
 
 /** Returns a query's value at each quarter of a second since `startMs`, with null where it had none. */
 export async function valueHistory(query: string, startMs: number): Promise<(number | null)[]> {
-  const [start, end] = [Math.ceil(startMs / 1_000), Math.floor(Date.now() / 1_000)]
+  const start = Math.ceil(startMs / 1_000)
+  const end = Math.floor(Date.now() / 1_000)
   const range = { query, start: `${start}`, end: `${end}`, step: '0.25' }
   const result = await request<{ values: [number, string][] }>('query_range', range)
   const byTime = new Map(result.flatMap(({ values }) => values.map(([time, value]) => [time, Number(value)])))

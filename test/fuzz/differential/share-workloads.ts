@@ -18,7 +18,11 @@ interface Range {
   readonly deliveryCount: number
 }
 
-const [GAP, ACCEPT, RELEASE, REJECT, RENEW] = [0, 1, 2, 3, 4]
+const GAP = 0
+const ACCEPT = 1
+const RELEASE = 2
+const REJECT = 3
+const RENEW = 4
 
 function resetOffsets(talk: Conversation, names: readonly string[], partitionIndex = 0, startOffset = 0) {
   const topics = names.map((topicName) => ({ topicName, partitions: [{ partitionIndex, startOffset }] }))

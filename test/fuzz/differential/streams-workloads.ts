@@ -64,7 +64,8 @@ function heartbeat(talk: Conversation, fields: Partial<Heartbeat>) {
 /** Two members of a streams group (KIP-1071). Which task moves is the assignor's choice, so tasks are counted. */
 export const streamsWorkload: Workload = async (talk) => {
   const { random } = talk
-  const [source, changelog] = [await talk.createTopic('a', 2), await talk.createTopic('log', 2)]
+  const source = await talk.createTopic('a', 2)
+  const changelog = await talk.createTopic('log', 2)
   await talk.configureGroup(NO_DELAYS)
   talk.masks['partitions'] = (value: unknown) =>
     Array.isArray(value) && typeof value[0] === 'number' ? `${value.length} of 2` : value

@@ -17,6 +17,7 @@ interface Transition {
 }
 
 /** Returns whether the actor is authorized to cause a state change, regardless of the request used. */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export function mayChange(actor: Actor, change: Change, transition: Transition): boolean {
   const [kind, name = '', ...more] = change.key.split('|') as [string, ...string[]]
   const mayTopic = (operation: number, topic = name): boolean =>

@@ -108,7 +108,8 @@ export class KafkaRun {
 
   /** Disconnects during a request of each API, and checks that the broker releases all request memory. */
   async #abandonRequests(): Promise<void> {
-    const [random, simulation] = [this.#random, this.#simulation]
+    const random = this.#random
+    const simulation = this.#simulation
     const handshake = encodeRequest(API_TABLE.SaslHandshake, 1, 0, ANONYMOUS, { mechanism: 'PLAIN' })
     for (const api of this.#apis) {
       const client = simulation.connect('CLOSED', random.pick(HOSTS))

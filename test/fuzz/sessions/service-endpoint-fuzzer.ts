@@ -152,7 +152,8 @@ class ServiceRun {
 
   async #changeRoles(): Promise<void> {
     const random = this.#random
-    const [role, user] = [random.pick(ROLES), random.pick(USERS)]
+    const role = random.pick(ROLES)
+    const user = random.pick(USERS)
     if (random.chance(0.15)) {
       this.#steps.push(`delete and create the role ${role}`)
       await this.#fixture.deleteRole(role)

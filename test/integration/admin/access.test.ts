@@ -98,7 +98,9 @@ test('deletes a user with its keys, and reports what remains', async () => {
 
 test('filters and pages the audit log, newest first', async () => {
   const filter = 'user=bob&event=access&allowed=false'
-  const [a, b, c] = ['read topic a', 'read topic b', 'read topic c']
+  const a = 'read topic a'
+  const b = 'read topic b'
+  const c = 'read topic c'
   for (const topic of 'abc') {
     await api.call('GET', `/v1/topics/${topic}/records`, undefined, 'bob')
     await expect.poll(() => summaries(filter), { timeout: 10_000 }).toContain(`read topic ${topic}`)

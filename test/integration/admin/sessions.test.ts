@@ -152,7 +152,8 @@ test("serves only the console's files, without credentials, and compressed on re
     'content-security-policy': expect.stringContaining("default-src 'none'"),
   })
   const line = `GET /console/${/assets\/[^"]+\.js/.exec(page.body['text']!)![0]}`
-  const [gzip, plain] = [await send(line, {}), await send(line, { 'accept-encoding': 'gzip;q=0' })]
+  const gzip = await send(line, {})
+  const plain = await send(line, { 'accept-encoding': 'gzip;q=0' })
   expect(gzip.headers).toMatchObject({
     'content-encoding': 'gzip',
     'cache-control': 'max-age=31536000, immutable',

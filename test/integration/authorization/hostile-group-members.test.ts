@@ -56,7 +56,11 @@ it('rejects IDs that no share group or subtopology can have before it uses them 
   const id = 'x'.repeat(20_000)
   const { errorCode } = await bob.call('StreamsGroupHeartbeat', 0, {
     ...messages.defaultStreamsGroupHeartbeatRequest(),
-    ...{ groupId: 'g', memberId: 'm', memberEpoch: 1, standbyTasks: [], warmupTasks: [] },
+    groupId: 'g',
+    memberId: 'm',
+    memberEpoch: 1,
+    standbyTasks: [],
+    warmupTasks: [],
     activeTasks: [{ subtopologyId: id, partitions: [0] }],
   })
   expect([errorCode, await openSession(bob, id)]).toEqual(Array(2).fill(ERROR_CODES.INVALID_REQUEST))
@@ -69,18 +73,27 @@ it('does not reveal through a group migration whether a hidden topic exists', as
     const groupId = topic
     const { memberId, generationId } = await bob.call('JoinGroup', 0, {
       ...messages.defaultJoinGroupRequest(),
-      ...{ groupId, sessionTimeoutMs: 60_000, protocolType: 'consumer' },
+      groupId,
+      sessionTimeoutMs: 60_000,
+      protocolType: 'consumer',
       protocols: [{ name: 'range', metadata: subscription(topic) }],
     })
     const value = { assignedPartitions: [{ topic, partitions: [0] }], userData: null }
     const assignment = Buffer.from(encodeVersioned(messages.writeConsumerProtocolAssignment, 0, value))
     await bob.call('SyncGroup', 0, {
       ...messages.defaultSyncGroupRequest(),
-      ...{ groupId, memberId, generationId, assignments: [{ memberId, assignment }] },
+      groupId,
+      memberId,
+      generationId,
+      assignments: [{ memberId, assignment }],
     })
     await bob.call('ConsumerGroupHeartbeat', 1, {
       ...messages.defaultConsumerGroupHeartbeatRequest(),
-      ...{ groupId, memberId: 'm', rebalanceTimeoutMs: 1000, subscribedTopicNames: [], topicPartitions: [] },
+      groupId,
+      memberId: 'm',
+      rebalanceTimeoutMs: 1000,
+      subscribedTopicNames: [],
+      topicPartitions: [],
     })
     const request = { groupIds: [groupId], includeAuthorizedOperations: false }
     const { errorCode, groupEpoch, members } = (await bob.call('ConsumerGroupDescribe', 1, request))

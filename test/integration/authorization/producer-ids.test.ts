@@ -13,7 +13,8 @@ const firstBatchOf = (producerId: number) => batchOf(['v'], { producerId, produc
 
 it("tags producer IDs with their user, and rejects another user's in a crowded partition", async () => {
   const broker = await startAclBroker({ 'allow.everyone.if.no.acl.found': 'true' })
-  const [admin, bob] = [await connectAs(broker.port, 'admin'), await connectAs(broker.port, 'bob')]
+  const admin = await connectAs(broker.port, 'admin')
+  const bob = await connectAs(broker.port, 'bob')
   onTestFinished(() => broker.stop())
   await createTopics(admin, ['orders'])
   const init = { ...defaultInitProducerIdRequest(), transactionalId: null }

@@ -86,7 +86,8 @@ it('audits a denied command and FLUSHALL', async () => {
 it('audits the decisions that only the leader makes, but not the keys that a listing skips', async () => {
   const rules = [{ principal: 'User:bob', operation: 'read', type: 'key', name: 'own' }]
   await api.call('POST', '/v1/access/rules', { rules })
-  const [admin, bob] = [api.redis(), api.redis('bob')]
+  const admin = api.redis()
+  const bob = api.redis('bob')
   await admin.set('skipped', 1)
   await bob.keys('*')
   await expect(bob.watch('watched')).rejects.toThrow('NOPERM')

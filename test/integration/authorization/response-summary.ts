@@ -48,6 +48,7 @@ interface Part {
   readonly summary: string
 }
 
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 function partOf(value: object, nameOf: (id: Uuid) => string): Part {
   const fields = Object.entries(value).filter(([name]) => !IGNORED_FIELDS.has(name))
   const isDenied = fields.some(([name, field]) => isErrorCode(name) && DENIAL_ERRORS.has(field))

@@ -41,7 +41,9 @@ const revoke = (lost: string, user: string, permission: string) =>
 it.each(['permission', 'user', 'nothing'])(
   'a lock wait with an Idempotency-Key that loses: %s',
   async (lost) => {
-    const [user, path, body] = [`lock-${lost}`, `/v1/locks/${lost}`, { wait_ms: 10_000 }]
+    const user = `lock-${lost}`
+    const path = `/v1/locks/${lost}`
+    const body = { wait_ms: 10_000 }
     await fixture.addUser(user, `write lock ${lost}`)
     const { token } = (await fixture.http('admin', 'PUT', path, { ttl_ms: 60_000 })).body
     const status = send(user, path, body, KEYED)
@@ -61,7 +63,8 @@ it.each(['permission', 'user', 'nothing'])(
 it.each(['permission', 'user'])(
   'a webhook is not replaced by a request that lost its %s in the handshake',
   async (lost) => {
-    const [user, path] = [`hook-${lost}`, `/v1/webhooks/${lost}`]
+    const user = `hook-${lost}`
+    const path = `/v1/webhooks/${lost}`
     await fixture.addUser(user, `alter webhook ${lost}`, 'all topic hook*')
     const webhook = { url: `${fixture.receiver.url}/`, topics: ['hook'] }
     await fixture.http('admin', 'PUT', path, webhook)

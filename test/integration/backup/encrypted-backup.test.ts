@@ -36,7 +36,8 @@ function contentOf(directory: string): string {
 }
 
 it('every backup command needs the current key, and a rotation rewrites no backup', async () => {
-  const [repository, data] = [testDirectory(), testDirectory()]
+  const repository = testDirectory()
+  const data = testDirectory()
   expect(await backup(`create ${repository} ${http} --key-file ${keys}/old`)).toMatchObject({ exitCode: 0 })
   for (const text of [RECORD, 'orders', broker.broker.clusterId])
     expect(contentOf(repository)).not.toContain(text)

@@ -39,10 +39,8 @@ const CONFIGS = {
 
 /** Returns the offsets of a topic, and each record in its batches with its transaction's outcome. */
 async function readTopic(wire: WireClient, topic: string) {
-  const [{ offset: start }, { offset: end }] = [
-    await offsetAt(wire, topic, -2),
-    await offsetAt(wire, topic, -1),
-  ]
+  const { offset: start } = await offsetAt(wire, topic, -2)
+  const { offset: end } = await offsetAt(wire, topic, -1)
   const records: string[] = []
   for (let fetchOffset = start; fetchOffset < end; ) {
     const fetched = await fetchOne(wire, topic, { fetchOffset, partitionMaxBytes: 1 }, { isolationLevel: 1 })

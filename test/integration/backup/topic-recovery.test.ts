@@ -106,7 +106,8 @@ class Original {
 
   /** Recovers `t` into a new topic, and resolves to the JSON output and the recovered values. */
   async recoverAll(options = '') {
-    const [to, archive] = [`all${targetCount++}`, await copyToDisk(this.fixture.store.direct)]
+    const to = `all${targetCount++}`
+    const archive = await copyToDisk(this.fixture.store.direct)
     const line = `backup recover ${await copyToDisk(this.backups.store)} --archive ${archive} --topic t --to ${to} --json`
     const result = await runCli(target.port, `${line} ${options}`.trim())
     expect(result.exitCode, result.notes.join()).toBe(0)
@@ -236,7 +237,8 @@ describe('backup recover', () => {
     await fixture.archive('b')
     await fixture.alter(KEEP_LOCAL)
     await original.end(await original.begin('aborted in the backup'), false)
-    const [committed, aborted] = [await original.begin('c'), await original.begin('aborted later')]
+    const committed = await original.begin('c')
+    const aborted = await original.begin('aborted later')
     await original.backUp()
     await original.end(committed, true)
     await original.end(aborted, false)
@@ -295,7 +297,8 @@ describe('backup recover', () => {
   })
 
   it('needs the key of an encrypted archive', async () => {
-    const [keyFile, disk] = [`${testDirectory()}/key`, new MemoryFileSystem()]
+    const keyFile = `${testDirectory()}/key`
+    const disk = new MemoryFileSystem()
     writeFileSync(keyFile, 'ab'.repeat(32))
     disk.poke('/key', 0, Buffer.from('ab'.repeat(32)))
     const original = new Original(await ArchiveFixture.start(0, { 'remote.storage.key.file': '/key' }))
@@ -328,14 +331,16 @@ describe('backup recover', () => {
         return send(...args)
       }) as typeof send
       const options: RecoveryOptions = {
-        ...{ cluster, repository: backups.repository, archive: null, topic: 't', target: { name: 'once' } },
-        ...{
-          until: null,
-          skipsMissing: false,
-          signal: new AbortController().signal,
-          log() {},
-          onProgress() {},
-        },
+        cluster,
+        repository: backups.repository,
+        archive: null,
+        topic: 't',
+        target: { name: 'once' },
+        until: null,
+        skipsMissing: false,
+        signal: new AbortController().signal,
+        log() {},
+        onProgress() {},
       }
       return recoverTopic(options)
     }

@@ -157,8 +157,14 @@ describe.each([true, false])('a leader whose confirmation by a quorum is %s', (i
   it('reports a diverging epoch to a consumer accordingly', async () => {
     const { registry, environment } = await startConfirming()
     const handler = fetchHandler({
-      ...{ registry, environment, sessions: new FetchSessions(environment, 1), responseBytesMax: 1000 },
-      ...{ brokersFor: () => [], replicaSelector: null, quotas: null, authorizer: null },
+      registry,
+      environment,
+      sessions: new FetchSessions(environment, 1),
+      responseBytesMax: 1000,
+      brokersFor: () => [],
+      replicaSelector: null,
+      quotas: null,
+      authorizer: null,
     })
     const partitions = [{ ...defaultFetchRequestTopicPartition(), fetchOffset: 9, lastFetchedEpoch: 1 }]
     const topics = [{ topic: 't', topicId: ZERO_UUID, partitions }]

@@ -20,7 +20,9 @@ beforeEach(async () => {
   ;({ follower } = await startWithFollower(() => cluster.done(cluster.start(3, 3, JOIN))))
   const topic = {
     ...defaultCreateTopicsRequestTopic(),
-    ...{ name: 't', numPartitions: -1, replicationFactor: -1 },
+    name: 't',
+    numPartitions: -1,
+    replicationFactor: -1,
     assignments: [{ partitionIndex: 0, brokerIds: [1, 3] }],
   }
   const request = { topics: [topic], timeoutMs: 30_000, validateOnly: false }

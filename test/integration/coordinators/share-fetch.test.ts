@@ -10,7 +10,8 @@ import { batchOf, fetchOne, produce } from '../../support/clients/kafka-request-
 import { TransactionalClient } from '../../support/clients/transactional-client.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
 
-const [ACCEPT, RELEASE] = [1, 2]
+const ACCEPT = 1
+const RELEASE = 2
 const WAIT = { maxWaitMs: 600_000 }
 
 let broker: MemoryBroker
@@ -100,7 +101,8 @@ it('delivers no records if a quorum does not confirm the leader', async () => {
 
 it('wakes a waiting fetch for new records, a release, a closed session and a lost connection', async () => {
   const queue = await createQueue()
-  const [a, b] = [await queue.consumer('a'), await queue.consumer('b')]
+  const a = await queue.consumer('a')
+  const b = await queue.consumer('b')
   const after = async <Result>(waiting: Promise<Result>, event: () => unknown) => {
     await fetchOne(admin, queue.name, { fetchOffset: 0 })
     await event()

@@ -186,15 +186,28 @@ describe('a restore', () => {
     const join = { memberId: 'm', rebalanceTimeoutMs: 60_000 }
     await queue.call('ConsumerGroupHeartbeat', 1, {
       ...defaultConsumerGroupHeartbeatRequest(),
-      ...{ ...join, groupId: 'consumer', subscribedTopicNames: ['jobs'], topicPartitions: [] },
+      ...join,
+      groupId: 'consumer',
+      subscribedTopicNames: ['jobs'],
+      topicPartitions: [],
     })
     const subtopology = {
-      ...{ subtopologyId: '0', sourceTopics: ['jobs'], sourceTopicRegex: [], stateChangelogTopics: [] },
-      ...{ repartitionSinkTopics: [], repartitionSourceTopics: [], copartitionGroups: [] },
+      subtopologyId: '0',
+      sourceTopics: ['jobs'],
+      sourceTopicRegex: [],
+      stateChangelogTopics: [],
+      repartitionSinkTopics: [],
+      repartitionSourceTopics: [],
+      copartitionGroups: [],
     }
     await queue.call('StreamsGroupHeartbeat', 0, {
       ...defaultStreamsGroupHeartbeatRequest(),
-      ...{ ...join, groupId: 'streams', processId: 'p', activeTasks: [], standbyTasks: [], warmupTasks: [] },
+      ...join,
+      groupId: 'streams',
+      processId: 'p',
+      activeTasks: [],
+      standbyTasks: [],
+      warmupTasks: [],
       topology: { epoch: 0, subtopologies: [subtopology] },
     })
   }

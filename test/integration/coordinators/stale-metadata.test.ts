@@ -49,7 +49,9 @@ async function createOn(member: Member, name: string, configs: Record<string, st
   const brokerIds = [member.broker.broker.nodeId]
   const topic = {
     ...defaultCreateTopicsRequestTopic(),
-    ...{ name, numPartitions: -1, replicationFactor: -1 },
+    name,
+    numPartitions: -1,
+    replicationFactor: -1,
     assignments: Array.from({ length: count }, (_, partitionIndex) => ({ partitionIndex, brokerIds })),
     configs: Object.entries(configs).map(([config, value]) => ({ name: config, value })),
   }
@@ -140,7 +142,9 @@ describe('a transaction coordinator with stale metadata', () => {
     await alter('late', 'retention.ms', '-1')
     const marker = {
       ...producer.producer,
-      ...{ transactionResult: true, coordinatorEpoch: 0, transactionVersion: 0 },
+      transactionResult: true,
+      coordinatorEpoch: 0,
+      transactionVersion: 0,
       topics: [{ name: 'late', partitionIndexes: [0] }],
     }
     const written = (await stale.broker.connect()).call('WriteTxnMarkers', 1, { markers: [marker] })
@@ -174,7 +178,11 @@ describe('a group coordinator with stale metadata', () => {
   async function commit(committedOffset: number): Promise<ErrorName> {
     const partition = { partitionIndex: 0, committedOffset, committedLeaderEpoch: -1, committedMetadata: '' }
     const { topics } = await stale.client.call('OffsetCommit', 8, {
-      ...{ groupId, generationIdOrMemberEpoch: -1, memberId: '', groupInstanceId: null, retentionTimeMs: -1 },
+      groupId,
+      generationIdOrMemberEpoch: -1,
+      memberId: '',
+      groupInstanceId: null,
+      retentionTimeMs: -1,
       topics: [{ name: 'read', topicId: ZERO_UUID, partitions: [partition] }],
     })
     return errorName(topics[0]!.partitions[0]!.errorCode)

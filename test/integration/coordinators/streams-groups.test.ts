@@ -12,7 +12,12 @@ import { streamsJoin, topicInfo, topologyOf } from '../../support/fixtures/strea
 import { startAclBroker } from '../authorization/acl-broker.ts'
 import { connectAs } from '../authorization/connect-as.ts'
 
-const [TOPIC, GROUP, ALL, DESCRIBE, ALLOW, PREFIXED] = [2, 3, 2, 8, 3, 4]
+const TOPIC = 2
+const GROUP = 3
+const ALL = 2
+const DESCRIBE = 8
+const ALLOW = 3
+const PREFIXED = 4
 const POLL_OPTIONS = { timeout: 10_000 }
 
 let broker: MemoryBroker

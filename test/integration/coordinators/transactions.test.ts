@@ -226,7 +226,8 @@ describe('a read_committed consumer', () => {
     await second.init()
     await first.write(topic, 0, { version: 12, value: 'a' })
     await second.write(topic, 0, { version: 12, value: 'b' })
-    const [a, b] = [first.producerId, second.producerId]
+    const a = first.producerId
+    const b = second.producerId
     await second.end(false, { version: 5 })
     await second.settled()
     await first.end(false, { version: 5 })

@@ -33,7 +33,9 @@ test('retention continues while full disks keep the controller from committing',
   await cluster.done(cluster.start(3, 3, { 'log.retention.check.interval.ms': '200' }))
   const configs = { 'retention.ms': '3000', 'message.timestamp.type': 'LogAppendTime' }
   const topic = {
-    ...{ name: 't', numPartitions: -1, replicationFactor: -1 },
+    name: 't',
+    numPartitions: -1,
+    replicationFactor: -1,
     assignments: [{ partitionIndex: 0, brokerIds: [3] }],
     configs: Object.entries(configs).map(([name, value]) => ({ name, value })),
   }

@@ -216,7 +216,8 @@ describe('while disk space is critically low', () => {
     await call('PUT', 'schedules/job', { pattern: '@every 1s', overlap: 'allow_all', target })
     setFreeBytes(single, CRITICAL_FREE_BYTES)
     await cluster.pass(6000)
-    const [usedBytes, count] = [single.broker.fileSystem.usedBytes(), await recordCount()]
+    const usedBytes = single.broker.fileSystem.usedBytes()
+    const count = await recordCount()
     await cluster.pass(10_000)
     expect(single.broker.fileSystem.usedBytes() - usedBytes).toBeLessThan(value.length)
     await call('DELETE', 'schedules/job')

@@ -84,13 +84,11 @@ it('never writes user data to the disk in plain text', async () => {
     { partitionIndex: 0, committedOffset: 1, committedLeaderEpoch: -1, committedMetadata: MARKER },
   ]
   const commit = {
-    ...{
-      groupId: MARKER,
-      generationIdOrMemberEpoch: -1,
-      memberId: '',
-      groupInstanceId: null,
-      retentionTimeMs: -1,
-    },
+    groupId: MARKER,
+    generationIdOrMemberEpoch: -1,
+    memberId: '',
+    groupInstanceId: null,
+    retentionTimeMs: -1,
     topics: [{ name: 't', topicId: ZERO_UUID, partitions }],
   }
   await fixture.cluster.done(

@@ -106,7 +106,8 @@ it("hides other topics and other users' requests, and audits no key", async () =
 
   const create = async (user: string) =>
     (await api.call('POST', '/v1/erasures', { keys: [KEY], confirm: true }, user)).body['id']
-  const [own, foreign] = [await create('alice'), await create('admin')]
+  const own = await create('alice')
+  const foreign = await create('admin')
   const status = (id: unknown, as: string | { token: string }) =>
     api.call<ErasureStatus>('GET', `/v1/erasures/${id}`, undefined, as)
   expect((await api.call('GET', '/v1/erasures', undefined, 'alice')).body['erasures']).toMatchObject([

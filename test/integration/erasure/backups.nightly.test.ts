@@ -19,7 +19,8 @@ it('leaves deleted service state out of the repository and the standby, and keep
   const standby = new MemoryStandby(backups.repository)
   await call('PUT', 'queues/q', {})
   const add = (payload: string) => call<{ id: string }>('POST', 'queues/q/jobs', { payload })
-  const [deleted, live] = [await add(MARKER), await add('live')]
+  const deleted = await add(MARKER)
+  const live = await add('live')
   const old = await cluster.done(backups.takeFrom(running[0]!.broker))
   await standby.catchUp()
   expect(await markedFiles(standby.disk)).toHaveLength(1)

@@ -61,7 +61,8 @@ it('reports an invalid request until an operator discards it, and continues with
 it('completes other requests when an open one becomes invalid', async () => {
   const { fixture, cluster, context } = await startTiered()
   fixture.store.fault = OUTAGE
-  const [damaged, valid] = [await requestErasure(fixture, ['a']), await requestErasure(fixture, ['x'])]
+  const damaged = await requestErasure(fixture, ['a'])
+  const valid = await requestErasure(fixture, ['x'])
   await cluster.pass(3_000)
   await cluster.done(forge(context, `erasure:${damaged}`))
   fixture.store.fault = null

@@ -79,7 +79,8 @@ it('writes the tombstones of large keys that collide in an unkeyed hash', async 
 it('completes a request while a transaction holds a key of another request for the partition, and logs that one', async () => {
   const { fixture, cluster, erasures, write, prepare, holdKey } = await start(1, COMPACTED, ['u'])
   await write('t', 'held')
-  const [held, free] = [await prepare(['t'], 'held'), await prepare(['t'], 'x')]
+  const held = await prepare(['t'], 'held')
+  const free = await prepare(['t'], 'x')
   const abort = await holdKey('t', 'held')
   await cluster.done(Promise.all([held, free].map((erasure) => erasures.submit(erasure, 'User:test'))))
   await untilErased(fixture, free.id)

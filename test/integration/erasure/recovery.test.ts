@@ -27,7 +27,8 @@ async function cli({ api }: LinkedCluster, line: string): Promise<string> {
 
 /** Starts a cluster with two records of one key in `orders`, and backs it up. */
 async function startWithBackup() {
-  const [cluster, repository] = [await start(), `${testDirectory()}/backups`]
+  const cluster = await start()
+  const repository = `${testDirectory()}/backups`
   await cluster.create('orders', 2)
   await cli(cluster, `backup create ${repository} --http ${cluster.api.httpUrl}`)
   return { cluster, repository }
@@ -77,7 +78,8 @@ it.each(['the same cluster', 'its mirror'])(
 )
 
 it("keeps the records that came after another cluster's request", async () => {
-  const [{ cluster, repository }, target] = [await startWithBackup(), await start()]
+  const { cluster, repository } = await startWithBackup()
+  const target = await start()
   await target.create('orders', 1)
   await erase(target)
   await cluster.produce('orders')
@@ -86,7 +88,8 @@ it("keeps the records that came after another cluster's request", async () => {
 })
 
 it("applies another cluster's request to all records of an earlier backup, whatever their timestamps", async () => {
-  const [{ cluster, repository }, target] = [await startWithBackup(), await start()]
+  const { cluster, repository } = await startWithBackup()
+  const target = await start()
   const producer = new Producer(cluster.kafka, { idempotent: true })
   const record = { key: Buffer.from('k'), value: Buffer.from('v'), timestamp: Date.now() + 600_000 }
   await producer.send('orders', record).finally(() => producer.close())

@@ -91,7 +91,8 @@ it("a flood of the portal evicts its own connections, not those of the broker's 
       )
     })
   const { http, portal } = fixture.broker.broker
-  const [operator, first] = [await open(http!.port), await open(portal!.port)]
+  const operator = await open(http!.port)
+  const first = await open(portal!.port)
   for (let count = 0; count < 4; count++) await open(portal!.port)
   expect([await probe(operator), await probe(first)]).toEqual(['served', 'closed'])
 })

@@ -192,7 +192,8 @@ it("a change of the audit log's retention needs an ACL with its name, and is aud
     'super.users': 'User:admin',
   }
   const broker = await MemoryBroker.start(settings, { logger })
-  const [admin, ops] = [await broker.connect(), await broker.connect()]
+  const admin = await broker.connect()
+  const ops = await broker.connect()
   for (const [client, user] of [
     [admin, 'admin'],
     [ops, 'ops'],

@@ -70,7 +70,8 @@ it('a group accepts the protocol with which a schema registry elects its primary
 it("the guide's ACLs let Karapace write its topic, and read it in its own groups only", async ({
   onTestFinished,
 }) => {
-  const [admin, registry] = [testDirectory(), testDirectory()]
+  const admin = testDirectory()
+  const registry = testDirectory()
   const secured = await startSecureBroker(admin, {
     'http.listener': '127.0.0.1:0',
     'offsets.topic.num.partitions': '1',

@@ -6,8 +6,10 @@ import { deferred } from '../../support/runtime/wait.ts'
 it('applies a config change that arrives while the partition is being opened', async () => {
   const broker = await MemoryBroker.start()
   onTestFinished(() => broker.stop())
-  const [creator, admin] = [await broker.connect(), await broker.connect()]
-  const [opening, disk] = [deferred<void>(), deferred<void>()]
+  const creator = await broker.connect()
+  const admin = await broker.connect()
+  const opening = deferred<void>()
+  const disk = deferred<void>()
   broker.fileSystem.delay = async ({ path }) => {
     if (!path.startsWith('/data/orders-0')) return
     opening.resolve()

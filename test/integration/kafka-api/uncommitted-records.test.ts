@@ -25,7 +25,9 @@ async function startWithBlockedSync(suffix = '.log') {
     if (blocked !== null && kind === 'sync' && path.endsWith(suffix)) await blocked
   }
   const broker = await MemoryBroker.start({}, { fileSystem, environment })
-  const [writer, reader, other] = [await broker.connect(), await broker.connect(), await broker.connect()]
+  const writer = await broker.connect()
+  const reader = await broker.connect()
+  const other = await broker.connect()
   await broker.createTopic(writer, 't')
   await produce(writer, 't', batchOf(['committed'], { records: [record(1_000)] }))
   blocked = new Promise((resolve) => {
@@ -106,7 +108,8 @@ describe('an acks=1 record that is not committed yet', () => {
 
   it('H1: delays DeleteRecords until the commit, for an explicit offset and for -1', async () => {
     const { reader, other, release } = await startWithBlockedSync()
-    const [named, all] = [deleteBefore(reader, 2), deleteBefore(reader, -1)]
+    const named = deleteBefore(reader, 2)
+    const all = deleteBefore(reader, -1)
     for (const response of [named, all]) expect(await hasResponded(response, other)).toBe(false)
     release()
     expect(await Promise.all([named, all])).toEqual([2, 2])

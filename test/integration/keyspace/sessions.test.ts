@@ -385,7 +385,8 @@ describe('pub/sub', () => {
 
   it("spares a user's subscribers if another user's messages overflow", async () => {
     const { client, open } = await start()
-    const [bob, flooded] = [await open('bob'), await open()]
+    const bob = await open('bob')
+    const flooded = await open()
     await send(bob, 'SUBSCRIBE a1')
     const patterns = Array.from({ length: 9 }, (_, index) => `f${'*'.repeat(index)}`)
     await send(flooded, `PSUBSCRIBE ${patterns.join(' ')}`, patterns.length)
@@ -418,7 +419,8 @@ describe('pub/sub', () => {
     onTestFinished(() => cluster.stop())
     const openAll = () =>
       Promise.all(cluster.members.map(({ broker }) => openSocket(broker.broker.resp!.port)))
-    const [subscribers, publishers] = [await openAll(), await openAll()]
+    const subscribers = await openAll()
+    const publishers = await openAll()
     for (const subscriber of subscribers) await cluster.done(send(subscriber, 'SUBSCRIBE a'))
     const leader = await cluster.leaderOf('__millrace_keyspace')
     const leaderIndex = cluster.members.indexOf(leader)

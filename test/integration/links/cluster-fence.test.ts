@@ -322,9 +322,11 @@ it('lets users sign in and audits the fence, but rejects new ACLs and API keys',
 })
 
 it('stops the links of a fenced cluster, and lets other clusters mirror it', async () => {
-  const [source, target] = [await MemoryBroker.start(HTTP), await MemoryBroker.start(HTTP)]
+  const source = await MemoryBroker.start(HTTP)
+  const target = await MemoryBroker.start(HTTP)
   onTestFinished(async () => void (await Promise.all([source.stop(), target.stop()])))
-  const [sourceWire, targetWire] = [await source.connect(), await target.connect()]
+  const sourceWire = await source.connect()
+  const targetWire = await target.connect()
   const mirroredEnd = async (fetchOffset: number, maxWaitMs: number) =>
     (await fetchOne(targetWire, 'orders', { fetchOffset }, { maxWaitMs, minBytes: 1 })).highWatermark
   await createTopics(sourceWire, ['orders'])

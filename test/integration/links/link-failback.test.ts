@@ -29,7 +29,8 @@ async function startRegion() {
 }
 
 it("a failback by the guide attaches a topic to which the old cluster's schedule writes", async () => {
-  const [east, west] = [await startRegion(), await startRegion()]
+  const east = await startRegion()
+  const west = await startRegion()
   const fromGuide = (start: string) =>
     new RegExp(`^millrace (${start}.*)$`, 'm').exec(FAILBACK)![1]!.replaceAll("'", '')
   await createTopics(east.wire, ['orders'])

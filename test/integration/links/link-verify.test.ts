@@ -227,7 +227,8 @@ describe('link verify', () => {
   })
 
   it('allows for an erasure that begins during the comparison', async () => {
-    let [isReading, isErased] = [false, false]
+    let isReading = false
+    let isErased = false
     const [, b] = await startPair({}, (exchange) => {
       if (!isComparisonRead(exchange)) return
       isReading = true

@@ -77,7 +77,10 @@ beforeAll(async () => {
         }),
       }),
       Fetch: ({ topics }) => ({
-        ...{ throttleTimeMs: 0, errorCode: 0, sessionId: 0, nodeEndpoints: [] },
+        throttleTimeMs: 0,
+        errorCode: 0,
+        sessionId: 0,
+        nodeEndpoints: [],
         responses: topics.map(({ topic, topicId, partitions }) => {
           const { bytes, endOffset, startOffset, aborted } = logs.get(topic)!
           const records = partitions[0]!.fetchOffset < endOffset ? bytes : Buffer.alloc(0)

@@ -79,9 +79,16 @@ class Regions {
 
   get options(): SwitchOptions {
     return {
-      ...{ path: '/data', fileSystem: this.disk, environment: this.environment, logger: silentLogger },
-      ...{ repository: this.backups.repository, waitMs: 8_000, needsSecretsKey: true },
-      ...{ signal: new AbortController().signal, log() {}, onLocked() {} },
+      path: '/data',
+      fileSystem: this.disk,
+      environment: this.environment,
+      logger: silentLogger,
+      repository: this.backups.repository,
+      waitMs: 8_000,
+      needsSecretsKey: true,
+      signal: new AbortController().signal,
+      log() {},
+      onLocked() {},
       primary: async (request) => (await this.primary.broker.writeFence.runSwitchStep(request))!,
     }
   }
@@ -90,7 +97,8 @@ class Regions {
   follow(): Promise<void> {
     return new Promise((resolve) => {
       followRepository({
-        ...{ ...this.options, nodeId: 1 },
+        ...this.options,
+        nodeId: 1,
         openRepository: async () => this.backups.repository,
         onPoll: async () => resolve(),
       }).catch(() => {})

@@ -96,7 +96,8 @@ describe.each(Object.entries({ link, restore }))('after a failover by a %s', (_,
   it('no ID is issued that the old cluster has issued, before or after the copy, or that Kafka issues', async () => {
     const source = await startSite(true)
     const writers = [await Writer.of(source.wire)]
-    const [first, second] = [await copy(source), await copy(source)]
+    const first = await copy(source)
+    const second = await copy(source)
     for (const wire of [await first(), await second(), source.wire])
       for (let count = 0; count < 3; count++) writers.push(await Writer.of(wire))
     const ids = writers.map(({ producerId }) => producerId)
@@ -175,7 +176,8 @@ describe.each(Object.entries({ link, restore }))('after a failover by a %s', (_,
 
 describe('a former mirror', () => {
   it('recognizes the retries of a producer that returns with a failback', async () => {
-    const [east, west] = [await startSite(true), await startSite()]
+    const east = await startSite(true)
+    const west = await startSite()
     const writer = await Writer.of(east.wire)
     await send(east.wire, writer.batch('east'))
     await (await mirror(east, west))()

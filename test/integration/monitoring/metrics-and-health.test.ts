@@ -152,7 +152,8 @@ describe('metrics', () => {
   })
 
   it('are separate for each broker in one process', async () => {
-    const [first, second] = [await start(), await start()]
+    const first = await start()
+    const second = await start()
     const client = await first.connect()
     await first.createTopic(client, 't')
     await produce(client, 't', batchOf(['x']))

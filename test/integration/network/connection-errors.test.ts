@@ -127,8 +127,10 @@ it('an exception in the gRPC library closes only its connection', async () => {
 it('a malformed HTTP/2 frame on a failed session does not abort the process (CVE-2026-27135)', async () => {
   const { broker } = await start()
   const socket = connect({ host: '127.0.0.1', port: broker.broker.rls!.port })
-  const [settings, goAway] = ['000000040000000000', '0000080700000000000000000000000000']
-  const [headers, oneByteSettings] = ['000006010400000001838684010161', '00000104000000000000']
+  const settings = '000000040000000000'
+  const goAway = '0000080700000000000000000000000000'
+  const headers = '000006010400000001838684010161'
+  const oneByteSettings = '00000104000000000000'
   const frames = Buffer.from(settings + goAway + headers + oneByteSettings, 'hex')
   socket
     .on('error', () => {})

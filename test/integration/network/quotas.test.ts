@@ -119,7 +119,8 @@ describe('a producer over its quota', () => {
 
   it('is muted only on connections that produce', async () => {
     const fixture = await QuotaFixture.start()
-    const [first, second] = [await fixture.clientWithTopic(), await fixture.broker.connect()]
+    const first = await fixture.clientWithTopic()
+    const second = await fixture.broker.connect()
     await fixture.set('producer_byte_rate', 100)
     // The burst allowance is eleven 1 s windows.
     expect((await fixture.done(first.call('Produce', 9, produceRequest(1600)))).throttleTimeMs).toBe(5000)

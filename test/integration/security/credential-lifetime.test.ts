@@ -33,7 +33,13 @@ async function controller() {
   const settings = { secret: 's', expiryMs: DAY_MS, lifetimeMsMax: 7 * DAY_MS, sweepIntervalMs: DAY_MS }
   const tokens = new DelegationTokens(tables, settings, environment)
   return {
-    ...{ environment, metadata, accounts, tables, keys, tokens, setPassword },
+    environment,
+    metadata,
+    accounts,
+    tables,
+    keys,
+    tokens,
+    setPassword,
     login: (user: string) => accounts.passwordSession(user).principal,
     createKey: (creator: Principal, lifetimeMs: number | null = null) =>
       keys.create({ owner: 'ann', description: '', scope: null, lifetimeMs }, creator),

@@ -222,7 +222,8 @@ function lastStored<Event>(events: readonly Event[], codec: EventCodec<Event>): 
 }
 
 it("keeps a group charged to its first user after another user's commit and a coordinator change", () => {
-  const [first, next] = [new GroupMachineFixture(), new GroupMachineFixture()]
+  const first = new GroupMachineFixture()
+  const next = new GroupMachineFixture()
   for (const user of ['ann', 'bob']) first.request(commitOf({ user, offsets: [offsetOf(0, 1)] }))
   next.machine.apply(
     lastStored(

@@ -32,7 +32,8 @@ async function alter(
   errorCode = 0,
 ): Promise<void> {
   const configs = Object.entries(changes).map(([name, value]) => ({
-    ...{ name, value },
+    name,
+    value,
     configOperation: value === null ? 1 : 0,
   }))
   const request = { resources: [{ resourceType: 2, resourceName: 'source', configs }], validateOnly: false }

@@ -160,7 +160,9 @@ describe('archive adopt', () => {
 })
 
 it('a running broker keeps its encrypted archive after a key rotation and an outage', async () => {
-  const [bucket, oldKey, newKey] = [new FaultyStore(), Buffer.alloc(32, 1), Buffer.alloc(32, 2)]
+  const bucket = new FaultyStore()
+  const oldKey = Buffer.alloc(32, 1)
+  const newKey = Buffer.alloc(32, 2)
   const open = (key: Buffer) => new ArchiveStore(bucket, key, systemEnvironment)
   const running = open(oldKey)
   const id = await running.identify(null)

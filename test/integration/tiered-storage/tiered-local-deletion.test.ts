@@ -66,7 +66,9 @@ describe('brokers with different archives', () => {
     // Only the first broker can upload, so it must be the leader.
     const brokerIds = fixture.running.map(({ broker }) => broker.broker.nodeId)
     const topic = {
-      ...{ name: 't', numPartitions: -1, replicationFactor: -1 },
+      name: 't',
+      numPartitions: -1,
+      replicationFactor: -1,
       assignments: [{ partitionIndex: 0, brokerIds }],
       configs: Object.entries(TIERED).map(([name, value]) => ({ name, value })),
     }

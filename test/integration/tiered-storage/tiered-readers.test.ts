@@ -21,7 +21,8 @@ type Services = Parameters<typeof ArchiveFixture.start>[3]
 type Reader = (fixture: ArchiveFixture) => Promise<() => Promise<string[]>>
 
 const SETTINGS = { 'http.listener': '127.0.0.1:0', 'egress.allowed.networks': '127.0.0.0/8' }
-const [ACCEPT, REJECT] = [1, 3]
+const ACCEPT = 1
+const REJECT = 3
 
 async function start(services: Services = [], configs: Configs = {}): Promise<ArchiveFixture> {
   const fixture = await ArchiveFixture.start(1, SETTINGS, undefined, services)

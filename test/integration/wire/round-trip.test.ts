@@ -93,6 +93,7 @@ describe.each(CODECS)('$name', (codec) => {
     }
   })
 
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   test('drops a field that the version lacks if it is ignorable, and throws otherwise', () => {
     const last = codec.versions.at(-1)!
     for (const version of codec.versions) {

@@ -53,7 +53,8 @@ class TrialGenerator {
     const taken = new Set<string>()
     const items: string[] = []
     for (let left = this.#pick(above.length === 0 ? [2, 4, 7] : [1, 2, 3]); left > 0; left--) {
-      const [key, value] = [this.#pick(KEYS), this.#pick(PATTERNS)]
+      const key = this.#pick(KEYS)
+      const value = this.#pick(PATTERNS)
       const composite = value === '' ? key : `${key}_${value}`
       if (taken.has(composite)) continue
       taken.add(composite)

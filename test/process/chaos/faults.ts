@@ -159,7 +159,8 @@ const splitCluster: FaultFactory = (context, victim) => {
 const bridge: FaultFactory = (context, victim) => {
   const others = othersOf(context, victim)
   const half = Math.ceil(others.length / 2)
-  const [left, right] = [others.slice(0, half), others.slice(half)]
+  const left = others.slice(0, half)
+  const right = others.slice(half)
   return networkPartition(
     `only ${victim} reaches both ${left.join(' and ')} and ${right.join(' and ')}`,
     context,

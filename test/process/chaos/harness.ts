@@ -57,6 +57,7 @@ async function detect(mutant: ChaosMutant, seed: number): Promise<string | null>
   return stdout.split('\n').find((line) => /^(\S*Error|[a-z-]+): /.test(line)) ?? `code ${code}`
 }
 
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 async function run(options: Values<typeof OPTIONS>): Promise<boolean> {
   const { seed, runs, brokers } = options
   const services = options.services ?? servicesForSeed(seed)

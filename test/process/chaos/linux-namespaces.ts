@@ -77,7 +77,8 @@ export function createNetwork(brokers: number): ChaosNetwork {
   command('sh', '-c', 'echo 1 > /proc/sys/net/ipv4/ip_forward')
   moveLocalTable([])
   for (let broker = 1; broker <= brokers; broker++) {
-    const [host, link] = [hostName(broker), linkName(broker)]
+    const host = hostName(broker)
+    const link = linkName(broker)
     ip('netns', 'add', host)
     ip('link', 'add', link, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', host)
     ip('address', 'add', `${routerOf(broker)}/24`, 'dev', link)

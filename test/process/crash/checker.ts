@@ -43,6 +43,7 @@ type Report = (rule: ViolationRule, detail: string) => void
 export const nameOf = ({ producer, partition, sequence }: WrittenValue): string =>
   `${producer}:${partition}:${sequence}`
 
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 function checkRecords(
   history: readonly CrashEvent[],
   finalLog: ReadonlyMap<number, readonly FinalRecord[]>,

@@ -275,7 +275,10 @@ async function service(plan: Plan): Promise<readonly Violation[]> {
 
 async function drain({ directory, rounds, seed, python, log, options }: Plan): Promise<readonly Violation[]> {
   const report = await runDrains({
-    ...{ directory, rounds, python, log },
+    directory,
+    rounds,
+    python,
+    log,
     partitions: options.partitions,
     killSeed: options.kills ? seed : null,
   })

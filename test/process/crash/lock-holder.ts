@@ -15,7 +15,8 @@ async function run(): Promise<void> {
   const headers = { 'content-type': 'application/json' }
   const request = async (method: string, path: string, body: object) => {
     const response = await fetch(`${url}/v1/locks/${LOCK}${path}`, {
-      ...{ method, headers },
+      method,
+      headers,
       body: JSON.stringify(body),
     })
     return (await response.json()) as { readonly token: number }

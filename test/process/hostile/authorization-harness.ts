@@ -16,7 +16,9 @@ const WARM_UP_ROUNDS = 3
 const CONNECTIONS = 50
 const POLL_MS = 50
 const USER = 'app'
-const [DELAY_TOPIC, DUE_TOPIC, HOOK_TOPIC] = ['app.delay', 'app.due', 'app.events']
+const DELAY_TOPIC = 'app.delay'
+const DUE_TOPIC = 'app.due'
+const HOOK_TOPIC = 'app.events'
 
 type Loads = Readonly<Record<string, () => Promise<unknown>>>
 
@@ -97,8 +99,11 @@ Prints the ratio of their CPU times, and fails if a median exceeds ${RATIO_MAX}.
     ]
     try {
       const rules = Array.from({ length: 1_000 }, (_, index) => ({
-        ...{ principal: `User:other-${index}`, operation: 'read', type: 'topic' },
-        ...{ name: `other-${index}`, pattern: 'prefixed' },
+        principal: `User:other-${index}`,
+        operation: 'read',
+        type: 'topic',
+        name: `other-${index}`,
+        pattern: 'prefixed',
       }))
       await jsonClient(brokers[0]!.ports.http, 'admin')('POST', '/v1/access/rules', { rules })
       const loads = await Promise.all(brokers.map(loadsOf))

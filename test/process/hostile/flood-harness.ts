@@ -20,7 +20,8 @@ const SHORT_SCRIPT = { source: 'for i = 1, 3680000 do end', p99MsMax: 50 }
 /** A script that has a turn may block the broker for 250 ms (ADR 85). */
 const ENDLESS_SCRIPT = { source: 'while true do end', p99MsMax: SHORT_SCRIPT.p99MsMax + 250 }
 const PAUSE_MS = 10
-const [FLOODER, USER] = ['flooder', 'user']
+const FLOODER = 'flooder'
+const USER = 'user'
 
 /** Sends one request, and resolves to whether it succeeded. */
 type Probe = () => Promise<boolean>
@@ -61,7 +62,8 @@ async function measure(pid: number, probe: Probe, seconds: number) {
   const cpuMs: number[] = []
   let errors = 0
   for (const endMs = performance.now() + seconds * 1000; performance.now() < endMs; await sleep(PAUSE_MS)) {
-    const [startCpuMs, startMs] = [cpuMsOf(pid), performance.now()]
+    const startCpuMs = cpuMsOf(pid)
+    const startMs = performance.now()
     if (!(await probe().catch(() => false))) errors++
     latenciesMs.push(performance.now() - startMs)
     cpuMs.push(cpuMsOf(pid) - startCpuMs)

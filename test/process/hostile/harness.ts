@@ -115,7 +115,8 @@ export const harness = defineHarness({
     if (options.write) {
       const path = join(packageRoot, 'docs/internals/test-harnesses.md')
       const text = await readFile(path, 'utf8')
-      const [before, after] = [text.indexOf(BEGIN), text.indexOf(END)]
+      const before = text.indexOf(BEGIN)
+      const after = text.indexOf(END)
       if (before < 0 || after < before)
         throw new Error('the table markers are missing from docs/internals/test-harnesses.md')
       const table = `${BEGIN}\n\n${[HEAD, ...rows].join('\n')}\n\n`

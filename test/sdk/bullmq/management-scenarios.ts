@@ -104,11 +104,13 @@ export const MANAGEMENT_SCENARIOS: Record<string, Scenario> = {
   '`job.promote`, `remove`': {
     async bullmq({ name: queueName, flows, add, work, count }) {
       const { handler, started } = gate()
-      const [promoted, removed] = [await add(1, { delay: HOUR_MS }), await add(2, { delay: HOUR_MS })]
+      const promoted = await add(1, { delay: HOUR_MS })
+      const removed = await add(2, { delay: HOUR_MS })
       work(handler)
       await Promise.all([promoted.promote(), removed.remove(), started])
       const flow = () => flows.add({ name: 'parent', queueName, children: [{ name: 'child', queueName }] })
-      const [first, second] = [await flow(), await flow()]
+      const first = await flow()
+      const second = await flow()
       await Promise.all([first.children![0]!.job.remove(), second.job.remove()])
       return {
         delayed: await count('delayed'),
@@ -119,10 +121,12 @@ export const MANAGEMENT_SCENARIOS: Record<string, Scenario> = {
     },
     async millrace({ name, jobs, add, work, counts }) {
       const { handler, started } = gate()
-      const [promoted, removed] = [await add(1, { delayMs: HOUR_MS }), await add(2, { delayMs: HOUR_MS })]
+      const promoted = await add(1, { delayMs: HOUR_MS })
+      const removed = await add(2, { delayMs: HOUR_MS })
       work(handler)
       await Promise.all([jobs.promote(name, promoted.id), jobs.delete(name, removed.id), started])
-      const [first, second] = [await jobs.enqueueMany(name, FLOW), await jobs.enqueueMany(name, FLOW)]
+      const first = await jobs.enqueueMany(name, FLOW)
+      const second = await jobs.enqueueMany(name, FLOW)
       await Promise.all([jobs.delete(name, first[0]!.id), jobs.delete(name, second[1]!.id)])
       return {
         delayed: (await counts()).delayed,
@@ -138,7 +142,8 @@ export const MANAGEMENT_SCENARIOS: Record<string, Scenario> = {
     async bullmq({ add, work, end, count }) {
       let starts = 0
       work(async ({ data }) => data || (++starts && fail()))
-      const [job, completed] = [await add(0, { attempts: 3 }), await add(1)]
+      const job = await add(0, { attempts: 3 })
+      const completed = await add(1)
       await Promise.all([end(job), end(completed)])
       await job.retry()
       await eventually(async () => expect(await count('failed')).toBe(1))
@@ -147,7 +152,8 @@ export const MANAGEMENT_SCENARIOS: Record<string, Scenario> = {
     async millrace({ name, jobs, add, work, end }) {
       let starts = 0
       work(({ payload }) => payload || (++starts && fail()))
-      const [job, completed] = [await add(0, { retry: { attempts: 3, delayMs: 0 } }), await add(1)]
+      const job = await add(0, { retry: { attempts: 3, delayMs: 0 } })
+      const completed = await add(1)
       await Promise.all([end(job), end(completed)])
       await end(await jobs.retry(name, job.id))
       return { starts, retriesCompleted: await succeeds(jobs.retry(name, completed.id)) }

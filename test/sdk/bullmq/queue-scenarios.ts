@@ -113,7 +113,8 @@ export const QUEUE_SCENARIOS: Record<string, Scenario> = {
           return job.promote().then(() => delay)
         })
       }
-      const [exponential, fixed] = [await measure('exponential'), await measure('fixed')]
+      const exponential = await measure('exponential')
+      const fixed = await measure('fixed')
       const job = await add(1, { attempts: 2 })
       await end(job)
       return { exponential, fixed, waitsByDefault: (await queue.getJob(job.id!))!.delay > 0 }
@@ -130,7 +131,8 @@ export const QUEUE_SCENARIOS: Record<string, Scenario> = {
         const { id } = await add(1, { retry: { attempts: 4, delayMs: HOUR_MS, delayMaxMs, jitter: 0 } })
         return delays((attempt) => delayOf(id, attempt).finally(() => jobs.promote(name, id)))
       }
-      const [exponential, fixed] = [await measure(24 * HOUR_MS), await measure(HOUR_MS)]
+      const exponential = await measure(24 * HOUR_MS)
+      const fixed = await measure(HOUR_MS)
       return { exponential, fixed, waitsByDefault: (await delayOf((await add(1)).id, 1)) >= 5_000 }
     },
     same: { exponential: [1, 2, 4], fixed: [1, 1, 1] },
@@ -205,18 +207,14 @@ export const QUEUE_SCENARIOS: Record<string, Scenario> = {
   '`job.data`': {
     async bullmq({ add, work, end }) {
       work(async ({ data }) => [data])
-      const [json, missing] = [
-        await end(await add({ at: new Date(0), no: undefined })),
-        await end(await add(undefined)),
-      ]
+      const json = await end(await add({ at: new Date(0), no: undefined }))
+      const missing = await end(await add(undefined))
       return { json, missing, large: await succeeds(add('x'.repeat(300_000))) }
     },
     async millrace({ add, work, end }) {
       work(({ payload }) => [payload])
-      const [json, missing] = [
-        await end(await add({ at: new Date(0), no: undefined })),
-        await end(await add(undefined)),
-      ]
+      const json = await end(await add({ at: new Date(0), no: undefined }))
+      const missing = await end(await add(undefined))
       return { json, missing, large: await succeeds(add('x'.repeat(300_000))) }
     },
     same: { json: [{ at: '1970-01-01T00:00:00.000Z' }] },
@@ -335,7 +333,8 @@ export const QUEUE_SCENARIOS: Record<string, Scenario> = {
   '`deduplication: { id }`': {
     async bullmq({ queue, add, work, end }) {
       const options = { deduplication: { id: 'customer-17' } }
-      const [first, second] = [await add('old', options), await add('dropped', options)]
+      const first = await add('old', options)
+      const second = await add('dropped', options)
       const isSharedByNames = (await queue.add('other', 1, options)).id === first.id
       work(async ({ data }) => failIf(data))
       const results = [await end(second)]
@@ -349,7 +348,8 @@ export const QUEUE_SCENARIOS: Record<string, Scenario> = {
     async millrace({ set, add, work, end }) {
       const options = { deduplicationId: 'customer-17' }
       await set(ONCE)
-      const [first, second] = [await add('old', options), await add('dropped', options)]
+      const first = await add('old', options)
+      const second = await add('dropped', options)
       const isSharedByNames = (await add(1, { ...options, name: 'other' })).id === first.id
       work(({ payload }) => failIf(payload))
       const results = [await end(second)]
@@ -369,7 +369,8 @@ export const QUEUE_SCENARIOS: Record<string, Scenario> = {
       const plain = await add(1, { deduplication: { id: 'plain' } })
       await end(plain)
       const holdsOtherIds = (await add(1, { deduplication: { id: 'plain' } })).id === plain.id
-      const [unfinished, finished] = [await addWith('a', 1, HOUR_MS), await addWith('b', 1)]
+      const unfinished = await addWith('a', 1, HOUR_MS)
+      const finished = await addWith('b', 1)
       await eventually(async () => expect((await addWith('b', 1)).id).not.toBe(finished.id))
       return { outlivesJob, holdsOtherIds, outlivesWindow: (await addWith('a', 1)).id === unfinished.id }
     },
@@ -382,7 +383,8 @@ export const QUEUE_SCENARIOS: Record<string, Scenario> = {
       await end(await addWith('plain'))
       const holdsOtherIds = (await addWith('plain')).duplicate
       await set({ deduplicationWindowMs: 1 })
-      const [unfinished, finished] = [await addWith('a', HOUR_MS), await addWith('b')]
+      const unfinished = await addWith('a', HOUR_MS)
+      const finished = await addWith('b')
       await eventually(async () => expect((await addWith('b')).id).not.toBe(finished.id))
       return { outlivesJob, holdsOtherIds, outlivesWindow: (await addWith('a')).id === unfinished.id }
     },

@@ -97,7 +97,8 @@ export function fail(): never {
 
 /** A handler that runs until `open` is called. `started` resolves at its first start. */
 export function gate() {
-  let [open, start] = [() => {}, () => {}]
+  let open = () => {}
+  let start = () => {}
   const opened = new Promise<void>((resolve) => {
     open = resolve
   })

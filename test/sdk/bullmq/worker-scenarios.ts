@@ -247,7 +247,8 @@ export const WORKER_SCENARIOS: Record<string, Scenario> = {
   },
   '`worker.close`': {
     async bullmq({ add, work, end, count }) {
-      const [first, second] = [gate(), gate()]
+      const first = gate()
+      const second = gate()
       const job = await add(1)
       const graceful = work(() => first.handler().then(() => 'done'))
       await first.started
@@ -259,7 +260,8 @@ export const WORKER_SCENARIOS: Record<string, Scenario> = {
       return { result: await end(job), returned: await count('waiting') }
     },
     async millrace({ add, work, end, counts }) {
-      const [first, second] = [gate(), gate()]
+      const first = gate()
+      const second = gate()
       const job = await add(1)
       const graceful = work(() => first.handler().then(() => 'done'))
       await first.started

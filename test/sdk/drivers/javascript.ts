@@ -266,7 +266,10 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
     { tenant, type, payload, integer, idempotency_key: idempotencyKey, topic },
   ) =>
     webhooks.send({
-      ...{ tenant, type, idempotencyKey, topic },
+      tenant,
+      type,
+      idempotencyKey,
+      topic,
       payload: integer === undefined ? payload : { ...(payload as object), integer: BigInt(integer) },
     }),
   'webhooks.set': ({ webhooks }, { name, url, topics, tenant, status_topic }) =>

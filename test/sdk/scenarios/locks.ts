@@ -53,7 +53,8 @@ export const LOCK_SCENARIOS: Scenarios = {
   },
 
   async 'keeps a lock if one broker stops responding'({ connect, connectViaProxy, name }) {
-    const [{ proxy: frozen }, { proxy: healthy }] = [await connectViaProxy(), await connectViaProxy()]
+    const { proxy: frozen } = await connectViaProxy()
+    const { proxy: healthy } = await connectViaProxy()
     const client = await connect({ urls: [frozen.url, healthy.url], request_timeout_ms: 30_000 })
     // The healthy broker gets one attempt, of a sixth of the TTL. That must be enough on a busy machine.
     const holder = client.start('locks.hold', { name, owner: 'ann', ttl_ms: 6 * LEASE_MS })

@@ -185,7 +185,8 @@ export const ROUTING_SCENARIOS: Scenarios = {
 
   async 'sends no call or credential to an address that is not the advertised broker'(fixture) {
     const { entry, openProxy, advertise, useServices } = await connectToCluster(fixture)
-    const [otherCluster, blackHole] = [await openProxy(fixture.broker.url), await openProxy(DEAD_URLS[0])]
+    const otherCluster = await openProxy(fixture.broker.url)
+    const blackHole = await openProxy(DEAD_URLS[0])
     blackHole.fault = 'hang'
     advertise([DEAD_URLS[0], otherCluster.url, blackHole.url])
     entry.failOnce(MAP_REQUEST, { status: 403 })
@@ -197,10 +198,12 @@ export const ROUTING_SCENARIOS: Scenarios = {
 
   async "verifies a leader's certificate, and never goes from HTTPS to HTTP"(fixture) {
     const { file } = fixture.secureBroker
-    const [pem, otherName] = [readFileSync(file('server.pem')), readFileSync(file('bob.pem'))]
+    const pem = readFileSync(file('server.pem'))
+    const otherName = readFileSync(file('bob.pem'))
     const setup = await connectToCluster(fixture, { pem, options: { ca_file: file('ca.pem') } })
     const { leaders, urls, openProxy, advertise, useServices } = setup
-    const [impostor, trusted] = [await openProxy(urls[1]!, otherName), await openProxy(urls[2]!, pem)]
+    const impostor = await openProxy(urls[1]!, otherName)
+    const trusted = await openProxy(urls[2]!, pem)
     advertise([leaders[0]!.url, impostor.url, trusted.url])
     await repeatUntil(() => useServices().then(() => trusted.count(CALL) > 0))
     await useServices()

@@ -56,7 +56,8 @@ export const SECURITY_SCENARIOS: Scenarios = {
   }) {
     const createKey = (operation: string) =>
       secureBroker.send('POST /v1/api-keys', { scope: [{ type: 'queue', name, operation }] })
-    const [writeKey, readKey] = [await createKey('write'), await createKey('read')]
+    const writeKey = await createKey('write')
+    const readKey = await createKey('read')
     const producer = await connect({ ...tlsTo(secureBroker), token: writeKey['key'] })
     const consumer = await connect({ ...tlsTo(secureBroker), token: readKey['key'] })
     await secureBroker.send(`PUT /v1/queues/${name}`, {})
@@ -145,7 +146,8 @@ export const SECURITY_SCENARIOS: Scenarios = {
       defer(() => proxy.close())
       return proxy
     }
-    const [trusted, untrusted] = [await open('server.pem'), await open('bob.pem')]
+    const trusted = await open('server.pem')
+    const untrusted = await open('bob.pem')
     const client = await connect({ ...tlsTo(secureBroker), urls: [trusted.url, untrusted.url] })
     await client.call('queues.set', { name })
     await admin.enqueue(name)

@@ -197,10 +197,8 @@ export const SERVICE_SCENARIOS: Scenarios = {
   async 'enqueues a job for a time'({ client, name }) {
     await client.call('queues.set', { name })
     const inHours = (hours: number) => new Date(Date.now() + hours * HOUR_MS).toISOString()
-    const [later, earlier] = [
-      await client.enqueue(name, { run_at: inHours(1) }),
-      await client.enqueue(name, { run_at: inHours(-1) }),
-    ]
+    const later = await client.enqueue(name, { run_at: inHours(1) })
+    const earlier = await client.enqueue(name, { run_at: inHours(-1) })
     expect(await client.call('jobs.get', later)).toMatchObject({ state: 'delayed' })
     expect(await client.call('jobs.get', earlier)).toMatchObject({ state: 'waiting' })
     for (const options of [{ run_at: inHours(367 * 24) }, { run_at: inHours(1), delay_ms: 1 }])

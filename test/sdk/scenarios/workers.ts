@@ -26,7 +26,8 @@ export const WORKER_SCENARIOS: Scenarios = {
     await client.call('queues.set', { name, ...RETRY })
     await client.call('jobs.enqueue_many', { queue: name, payloads: [1, 2] })
     const stale = paused.start('jobs.work', { queue: name, concurrency: 2, lease_ms: LEASE_MS })
-    const [finishing, blocked] = [await stale.next('started'), await stale.next('started')]
+    const finishing = await stale.next('started')
+    const blocked = await stale.next('started')
     paused.signal('SIGSTOP')
     const successor = client.start('jobs.work', { queue: name, concurrency: 2 })
     const retries = [await successor.next('started'), await successor.next('started')]
@@ -88,7 +89,8 @@ export const WORKER_SCENARIOS: Scenarios = {
   },
 
   async 'keeps a lease if one broker stops responding'({ connect, connectViaProxy, name }) {
-    const [{ proxy: frozen }, { proxy: healthy }] = [await connectViaProxy(), await connectViaProxy()]
+    const { proxy: frozen } = await connectViaProxy()
+    const { proxy: healthy } = await connectViaProxy()
     const client = await connect({ urls: [frozen.url, healthy.url], request_timeout_ms: 30_000 })
     const { job, worker, handler } = await startJob(client, name, { lease_ms: 1.5 * LEASE_MS })
     frozen.fault = 'hang'
@@ -156,7 +158,8 @@ export const WORKER_SCENARIOS: Scenarios = {
       await client.call('jobs.wait_for', job)
       return job
     }
-    const [failed, completed] = [await run({ throw: 'non-retryable' }), await run({ result: 1 })]
+    const failed = await run({ throw: 'non-retryable' })
+    const completed = await run({ result: 1 })
     await eventually(() => expectError(client.call('jobs.get', completed), 'NotFound'))
     expect(await client.call('jobs.get', failed)).toMatchObject({ state: 'failed' })
   },
@@ -224,7 +227,8 @@ export const WORKER_SCENARIOS: Scenarios = {
   async 'keeps the deduplication IDs of job names apart'({ client, name: queue }) {
     await client.call('queues.set', { name: queue })
     const [ship, bill] = ['ship', 'bill'].map((name) => ({ queue, name, deduplication_id: '17' }))
-    const [shipped, billed] = [await client.enqueue(queue, ship), await client.enqueue(queue, bill)]
+    const shipped = await client.enqueue(queue, ship)
+    const billed = await client.enqueue(queue, bill)
     expect(await client.call('jobs.find', ship)).toMatchObject({ id: shipped.job })
     expect(await client.call('jobs.cancel_by_deduplication_id', ship)).toBe(true)
     expect(await client.call('jobs.get', billed)).toMatchObject({ state: 'waiting' })
@@ -452,10 +456,8 @@ export const WORKER_SCENARIOS: Scenarios = {
   async 'runs jobs after their dependencies, once their queue is resumed'({ client, broker, name }) {
     const rate = { limit: 100, window: '1s' }
     const limits = { concurrency: 9, group_concurrency: 2, rate_limit: rate, group_rate_limit: rate }
-    const [settings, retry] = [
-      { ...limits, timeout_ms: HOUR_MS },
-      { jitter: 0.25, stalls: 3 },
-    ]
+    const settings = { ...limits, timeout_ms: HOUR_MS }
+    const retry = { jitter: 0.25, stalls: 3 }
     await client.call('queues.set', { name, ...settings, ...retry })
     expect(await broker.send(`GET /v1/queues/${name}`)).toMatchObject({ ...settings, retry })
     await client.call('queues.pause', { name })

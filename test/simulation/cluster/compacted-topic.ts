@@ -34,10 +34,8 @@ export class CompactedTopicClients {
 
   start(): void {
     const simulation = this.#simulation
-    const [plain, transactional] = [
-      simulation.newClient('table-plain'),
-      simulation.newClient('table-transactional'),
-    ]
+    const plain = simulation.newClient('table-plain')
+    const transactional = simulation.newClient('table-transactional')
     const created = simulation.ensureTopic(plain, COMPACTED_TOPIC, CONFIGS, 1)
     const writer = new IdempotentWriter(plain)
     const producer = new TransactionalProducer(transactional, 'table', simulation.random() < 0.5 ? 1 : 2)

@@ -139,7 +139,10 @@ export async function fetchOnce(
     }
     const response = await client.callLeader(topic, partition, 'Fetch', topicId === ZERO_UUID ? 12 : 13, {
       ...defaultFetchRequest(),
-      ...{ maxWaitMs, minBytes: 1, maxBytes: FETCH_BYTES, isolationLevel },
+      maxWaitMs,
+      minBytes: 1,
+      maxBytes: FETCH_BYTES,
+      isolationLevel,
       topics: [{ topic, topicId, partitions: [fetchPartition] }],
     })
     const found = response?.responses[0]?.partitions[0]

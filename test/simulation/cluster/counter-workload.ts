@@ -187,7 +187,9 @@ export class CounterClients {
           key: Buffer.from(name),
           value: Buffer.from(`${by}`),
         })),
-        ...{ producerId: await producer, producerEpoch: 0, baseSequence: sequence },
+        producerId: await producer,
+        producerEpoch: 0,
+        baseSequence: sequence,
       })
       sequence += additions.length
       const acknowledge = this.#recordAttempt(VOTES, additions)

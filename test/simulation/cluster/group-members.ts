@@ -79,8 +79,13 @@ class GroupMember {
       'JoinGroup',
       7,
       {
-        ...{ groupId: GROUP, sessionTimeoutMs: SESSION_MS, rebalanceTimeoutMs: REBALANCE_MS },
-        ...{ memberId: this.#memberId, groupInstanceId: null, protocolType: 'consumer', reason: null },
+        groupId: GROUP,
+        sessionTimeoutMs: SESSION_MS,
+        rebalanceTimeoutMs: REBALANCE_MS,
+        memberId: this.#memberId,
+        groupInstanceId: null,
+        protocolType: 'consumer',
+        reason: null,
         protocols: [{ name: PROTOCOL, metadata: Buffer.alloc(0) }],
       },
       2 * REBALANCE_MS,
@@ -104,8 +109,13 @@ class GroupMember {
       'SyncGroup',
       5,
       {
-        ...{ groupId: GROUP, generationId, memberId, groupInstanceId: null },
-        ...{ protocolType: 'consumer', protocolName: PROTOCOL, assignments },
+        groupId: GROUP,
+        generationId,
+        memberId,
+        groupInstanceId: null,
+        protocolType: 'consumer',
+        protocolName: PROTOCOL,
+        assignments,
       },
       2 * REBALANCE_MS,
     )
@@ -141,11 +151,15 @@ class GroupMember {
     }
     for (const [partition, offset] of positions) {
       const response = await this.#client.callCoordinator(GROUP, 0, 'OffsetCommit', 8, {
-        ...{ groupId: GROUP, generationIdOrMemberEpoch: generationId, memberId, groupInstanceId: null },
+        groupId: GROUP,
+        generationIdOrMemberEpoch: generationId,
+        memberId,
+        groupInstanceId: null,
         retentionTimeMs: -1,
         topics: [
           {
-            ...{ name: this.#topic, topicId: '' as never },
+            name: this.#topic,
+            topicId: '' as never,
             partitions: [
               {
                 partitionIndex: partition,
@@ -186,7 +200,8 @@ class GroupMember {
 
   async #leave(): Promise<void> {
     await this.#client.callCoordinator(GROUP, 0, 'LeaveGroup', 4, {
-      ...{ groupId: GROUP, memberId: '' },
+      groupId: GROUP,
+      memberId: '',
       members: [{ memberId: this.#memberId, groupInstanceId: null, reason: null }],
     })
   }

@@ -65,7 +65,11 @@ export async function tryCommitOffset(
   const partition = { partitionIndex: 0, committedOffset, committedLeaderEpoch: -1, committedMetadata: '' }
   const response = await client
     .callCoordinator(groupId, 0, 'OffsetCommit', 8, {
-      ...{ groupId, generationIdOrMemberEpoch: -1, memberId: '', groupInstanceId: null, retentionTimeMs: -1 },
+      groupId,
+      generationIdOrMemberEpoch: -1,
+      memberId: '',
+      groupInstanceId: null,
+      retentionTimeMs: -1,
       topics: [{ name: topic, topicId: '' as never, partitions: [partition] }],
     })
     .catch((error) => nullIfNoResponse(error) ?? ('unanswered' as const))

@@ -71,7 +71,8 @@ export async function runOutage(simulation: ClusterSimulation, outage: Outage): 
 
 async function describeCluster({ admin }: ClusterSimulation) {
   for (;;) {
-    const [quorum, metadata] = [await quorumOf(admin), await metadataOf(admin)]
+    const quorum = await quorumOf(admin)
+    const metadata = await metadataOf(admin)
     if (quorum !== null && metadata !== null) return { leaderId: quorum.leaderId, topics: metadata.topics }
     await admin.backOff()
   }

@@ -19,7 +19,8 @@ export class OpenReplicas {
   /** Construct this before the brokers start, and close it after the run. */
   constructor(hosts: readonly BrokerHost[]) {
     this.#hosts = hosts
-    const [registries, attach] = [this.#registries, this.#attach]
+    const registries = this.#registries
+    const attach = this.#attach
     const directories = new Map<number, Set<string>>()
     PartitionRegistry.prototype.attach = function (this: PartitionRegistry, ...parts) {
       const [{ directoryId }] = parts

@@ -12,7 +12,8 @@ describe('cluster simulation', () => {
       ...OPTIONS,
       workloads: ['transactions', 'groups', 'compaction', 'topics', 'consumer-group', 'dead-letters'],
     })
-    const [first, second] = [await simulate(scenario), await simulate(scenario)]
+    const first = await simulate(scenario)
+    const second = await simulate(scenario)
     expect(first.digest).toBe(second.digest)
     expect(first.acknowledged).toBeGreaterThan(0)
   })

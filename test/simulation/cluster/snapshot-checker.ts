@@ -85,7 +85,8 @@ export class SnapshotChecker {
     Replica.prototype.append = function (this: Replica, batch) {
       const times = checker.#timesOf(this.consensus)
       append.call(this, batch)
-      const [base, end] = [batchBaseOffset(batch, 0), batchNextOffset(batch, 0)]
+      const base = batchBaseOffset(batch, 0)
+      const end = batchNextOffset(batch, 0)
       times.wrote(base, end, batchLeaderEpoch(batch, 0), simulation.clock.nowMs)
     }
     this.#undo = () => {
@@ -189,7 +190,8 @@ export class SnapshotChecker {
       let first = { key: '', ms: Number.POSITIVE_INFINITY }
       for (const [key, endOffset] of ends) {
         const times = this.#partitions.get(key)!
-        const [writtenMs, committedMs] = [times.writtenMs(endOffset), times.committedMs(endOffset)]
+        const writtenMs = times.writtenMs(endOffset)
+        const committedMs = times.committedMs(endOffset)
         if (writtenMs > last.ms) last = { key, ms: writtenMs }
         if (committedMs < first.ms) first = { key, ms: committedMs }
       }

@@ -18,8 +18,14 @@ const DISCOVERY_MS = 1_000
 
 const threeSites = (sites: NonNullable<Scenario['sites']>) =>
   scenarioOf(1, {
-    ...{ brokers: 3, hosts: null, workloads: ['transactions'], disks: 'none', episode: 'rack-down' },
-    ...{ minutes: 0.1, faults: 0, sites },
+    brokers: 3,
+    hosts: null,
+    workloads: ['transactions'],
+    disks: 'none',
+    episode: 'rack-down',
+    minutes: 0.1,
+    faults: 0,
+    sites,
   })
 
 describe.each([

@@ -138,7 +138,8 @@ export class WebhookClients {
         }
         for (const receiver of this.#receivers) receiver.expect(written)
         const headers = [{ key: 'region', value: Buffer.from(region) }]
-        const [key, value] = [Buffer.from(written.key), Buffer.from(written.value)]
+        const key = Buffer.from(written.key)
+        const value = Buffer.from(written.value)
         return { timestamp: process.wallMs(), key, value, headers }
       })
       const batch = encodeBatch({ records, producerId, producerEpoch: 0, baseSequence: sequence })

@@ -123,13 +123,13 @@ export async function restore(site: Site): Promise<void> {
   const [first] = simulation.hosts
   replaceDisks(simulation.hosts, new MemoryFileSystem())
   await restoreBackup({
-    ...{ store: repository.store, backup: (await repository.read(headers))[0]!, nodeId: first!.nodeId! },
-    ...{
-      path: '/data',
-      fileSystem: first!.disk,
-      environment: site.process,
-      logger: simulation.events.loggerOf('restore'),
-    },
+    store: repository.store,
+    backup: (await repository.read(headers))[0]!,
+    nodeId: first!.nodeId!,
+    path: '/data',
+    fileSystem: first!.disk,
+    environment: site.process,
+    logger: simulation.events.loggerOf('restore'),
   })
   const { timeline } = chosen
   const topicIds = [...timeline.deletedTopicIds, ...Array.from(timeline.topics.values(), ({ id }) => id)]

@@ -62,6 +62,7 @@ export class Auditor {
   }
 
   /** @throws Violation */
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   async audit(): Promise<void> {
     const site = this.#site
     const { model, simulation } = site

@@ -27,8 +27,11 @@ export async function createTopic(site: Site, name: string): Promise<void> {
   const partitionCount = site.pick([1, 1, 2])
   const segmentMs = site.pick([1_000, 1_000, DAY_MS / 2])
   const configs = {
-    ...{ 'cleanup.policy': 'delete', 'retention.ms': '-1', 'segment.ms': `${segmentMs}` },
-    ...{ 'min.cleanable.dirty.ratio': '0.01', ...(isTiered && tieringConfigs(site)) },
+    'cleanup.policy': 'delete',
+    'retention.ms': '-1',
+    'segment.ms': `${segmentMs}`,
+    'min.cleanable.dirty.ratio': '0.01',
+    ...(isTiered && tieringConfigs(site)),
   }
   const id = await createAndIdentify(site, name, partitionCount, configs)
   const partitions = Array.from({ length: partitionCount }, () => ({
@@ -170,19 +173,15 @@ function newBatch(site: Site, topic: TopicModel, partition: number, isTransactio
   const timestampMs = site.nowMs - site.lagMs
   const written = Array.from({ length: site.pick([1, 2, 3]) }, (): Written => {
     const record = {
-      ...{
-        topicId: topic.id,
-        partition,
-        key: site.pick(KEYS),
-        value: `<v${model.written.size}>`,
-        timestampMs,
-      },
-      ...{
-        isTransactional,
-        branch: model.branch,
-        offset: null,
-        outcome: isTransactional ? ('unknown' as const) : ('committed' as const),
-      },
+      topicId: topic.id,
+      partition,
+      key: site.pick(KEYS),
+      value: `<v${model.written.size}>`,
+      timestampMs,
+      isTransactional,
+      branch: model.branch,
+      offset: null,
+      outcome: isTransactional ? ('unknown' as const) : ('committed' as const),
     }
     model.written.set(record.value, record)
     return record

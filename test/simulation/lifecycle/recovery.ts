@@ -55,6 +55,7 @@ export async function recover(site: Site, name: string): Promise<void> {
 }
 
 /** Resolves to the time that the command suggests for an earlier topic of the same name, or to null. */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 async function recoverAndCheck(
   site: Site,
   backups: Backups,
@@ -72,8 +73,12 @@ async function recoverAndCheck(
   const result = await site
     .withCluster((cluster) =>
       recoverTopic({
-        ...{ cluster, repository: backups.repository, archive: new ArchiveStore(store, null, site.process) },
-        ...{ topic: name, target: { name: target, configs: {} }, skipsMissing: true },
+        cluster,
+        repository: backups.repository,
+        archive: new ArchiveStore(store, null, site.process),
+        topic: name,
+        target: { name: target, configs: {} },
+        skipsMissing: true,
         until: untilMs === null ? null : { ms: untilMs, text: `${untilMs}` },
         signal: new AbortController().signal,
         onProgress: () => {},

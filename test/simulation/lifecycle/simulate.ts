@@ -88,7 +88,8 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
     plan: onTopic(operations.turnTieringOn, (_, topic) => !topic.isCompacted),
   },
   'tiering-off': {
-    ...{ weight: 1.5, share: 0.3 },
+    weight: 1.5,
+    share: 0.3,
     plan: onTopic(operations.turnTieringOff, (site, topic) => topic.isTiered && hasOneArchive(site)),
   },
   'delete-records': {
@@ -103,12 +104,14 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
   standby: { weight: 1.5, share: 0.3, plan: onSite(takeOverWithStandby) },
   adopt: { weight: 6, share: 0.8, plan: onSite(backups.adopt, (site) => site.needsAdoption) },
   recover: {
-    ...{ weight: 5, share: 0.6 },
+    weight: 5,
+    share: 0.6,
     plan: (site, _, name) =>
       site.backups[0]!.all.length > 0 && hasOneArchive(site) && (() => recover(site, name)),
   },
   'roll-back': {
-    ...{ weight: 4, share: 0.4 },
+    weight: 4,
+    share: 0.4,
     plan: onSite(
       (site) =>
         site.snapshot === null || site.chance(0.3) ? backups.snapshotDisks(site) : backups.rollBack(site),
@@ -117,21 +120,24 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
   },
   erase: { weight: 3, share: 0.5, plan: onSite(operations.erase) },
   'wrong-archive': {
-    ...{ weight: 3, share: 0.2 },
+    weight: 3,
+    share: 0.2,
     plan: (site) =>
       mayGetWrongArchive(site)
         ? () => operations.giveWrongArchive(site)
         : () => (site.chance(0.5) ? checkHealthClaim(site) : operations.fixArchive(site)),
   },
   'remove-object': {
-    ...{ weight: 4, share: 0.35 },
+    weight: 4,
+    share: 0.35,
     plan: (site) =>
       site.removed.size > 0 && site.chance(0.7)
         ? () => operations.putObjectsBack(site)
         : site.objectsOf().length > 0 && (() => operations.removeObject(site)),
   },
   'previous-version': {
-    ...{ weight: 4, share: 0.25 },
+    weight: 4,
+    share: 0.25,
     plan: onSite(operations.putPreviousVersionBack, (site) => operations.previousVersions(site).length > 0),
   },
   'archive-check': { weight: 2, plan: onSite(checkArchiveClaim) },

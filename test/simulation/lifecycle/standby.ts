@@ -106,8 +106,12 @@ class StandbyRun {
   get #target() {
     const { simulation, backups } = this.#site
     return {
-      ...{ path: '/data', fileSystem: this.disk, environment: this.#process, onLocked() {} },
-      ...{ logger: simulation.events.loggerOf('standby'), repository: backups.at(-1)!.repository },
+      path: '/data',
+      fileSystem: this.disk,
+      environment: this.#process,
+      onLocked() {},
+      logger: simulation.events.loggerOf('standby'),
+      repository: backups.at(-1)!.repository,
     }
   }
 
@@ -125,7 +129,9 @@ class StandbyRun {
     const target = this.#target
     this.#follower = new AbortController()
     this.#following = followRepository({
-      ...{ ...target, nodeId: simulation.hosts[0]!.nodeId!, signal: this.#follower.signal },
+      ...target,
+      nodeId: simulation.hosts[0]!.nodeId!,
+      signal: this.#follower.signal,
       openRepository: async () => target.repository,
       onPoll: async (applied, _error, lagMs) =>
         this.#checkClaim('the follower', applied as BackupManifest, lagMs),

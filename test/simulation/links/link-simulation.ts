@@ -101,7 +101,11 @@ export class LinkSimulation {
     const [east, west] = ['east', 'west'].map((name) => {
       const members: BrokerHost[] = []
       const context = {
-        ...{ clock: this.clock, network: this.network, events: this.events, random: this.random, hosts },
+        clock: this.clock,
+        network: this.network,
+        events: this.events,
+        random: this.random,
+        hosts,
         optionsOf: (host: BrokerHost) => ({
           ...OPTIONS,
           ...(region.bucket && ARCHIVE_OPTIONS),

@@ -99,7 +99,8 @@ async function withFaults(simulation: LinkSimulation, work: Promise<unknown>): P
   const inject = async (): Promise<void> => {
     while (!isDone) {
       await simulation.sleep(random() < 0.3 ? 20 * random() : 2_000 * random())
-      const [host, kind] = [pick(), random()]
+      const host = pick()
+      const kind = random()
       const others =
         kind < 0.6 ? [] : hosts.filter((other) => other !== host && (kind < 0.8 || random() < 0.5))
       const pairs = others.flatMap(
@@ -133,7 +134,8 @@ async function load(
 ): Promise<void> {
   const { random } = simulation
   const prefix = `${region.hosts[0]!.name}@${simulation.clock.nowMs}`
-  let [isDone, count] = [false, 0]
+  let isDone = false
+  let count = 0
   const recordsOf = ({ process }: ClusterClient) =>
     Array.from({ length: 1 + Math.floor(3 * random()) }, () => ({
       timestamp: process.wallMs(),

@@ -35,13 +35,12 @@ export function fuzzedMessage(random: RandomSource, receiver: RaftGroup, log: Mo
   switch (type) {
     case 'vote-request':
       return {
-        ...{
-          type,
-          ...envelope,
-          isPreVote: random.withProbability(0.5),
-          hasAllCommitted: random.withProbability(0.5),
-        },
-        ...{ isInEveryQuorum: random.withProbability(0.5), position },
+        type,
+        ...envelope,
+        isPreVote: random.withProbability(0.5),
+        hasAllCommitted: random.withProbability(0.5),
+        isInEveryQuorum: random.withProbability(0.5),
+        position,
       }
     case 'vote-reply':
       return {
@@ -53,8 +52,12 @@ export function fuzzedMessage(random: RandomSource, receiver: RaftGroup, log: Mo
       }
     case 'append':
       return {
-        ...{ type, ...envelope, previous: position, entries: randomEntries(random, position) },
-        ...{ commit: randomPosition(random, receiver, log), startOffset: random.below(16) },
+        type,
+        ...envelope,
+        previous: position,
+        entries: randomEntries(random, position),
+        commit: randomPosition(random, receiver, log),
+        startOffset: random.below(16),
       }
     case 'heartbeat':
       return { type, ...envelope, commit: position, startOffset: random.below(16) }
@@ -89,7 +92,8 @@ function randomMark(random: RandomSource, { term, minor, offset }: LogPosition):
     term: isNext ? term + 1 : term,
     minor: isNext ? 0 : minor + random.below(2),
     startOffset: offset,
-    ...{ voters, oldVoters },
+    voters,
+    oldVoters,
   }
 }
 

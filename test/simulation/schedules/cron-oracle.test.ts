@@ -13,7 +13,8 @@ it.each([
   // This zone used to set its clocks back one minute after midnight.
   ['America/St_Johns', '2011-10-15', '2011-12-01'],
 ])('schedules match the local time in %s from %s to %s', (zone, from, until) => {
-  const [fromMs, untilMs] = [Date.parse(from), Date.parse(until)]
+  const fromMs = Date.parse(from)
+  const untilMs = Date.parse(until)
   const runs = checkSchedules({ zone, fromMs, untilMs, unit: 'minute', patternCount: 8, seed: SEED })
   expect(runs).toBeGreaterThan(100)
 })
@@ -22,7 +23,8 @@ it.each([
   ['Europe/Berlin', '2026-10-24T22:00Z', '2026-10-25T03:00Z'],
   ['Africa/Cairo', '2026-04-23T20:00Z', '2026-04-24T00:00Z'],
 ])('schedules with seconds match the local time in %s from %s to %s', (zone, from, until) => {
-  const [fromMs, untilMs] = [Date.parse(from), Date.parse(until)]
+  const fromMs = Date.parse(from)
+  const untilMs = Date.parse(until)
   const runs = checkSchedules({ zone, fromMs, untilMs, unit: 'second', patternCount: 20, seed: SEED })
   expect(runs).toBeGreaterThan(100)
 })

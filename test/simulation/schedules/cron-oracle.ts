@@ -34,6 +34,7 @@ interface TrackedPattern {
  * Steps through every minute or second in a time zone, and compares `nextRun` with a brute-force match of
  * random patterns in all DST modes. Returns the number of runs, or a description of the first mismatch.
  */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export function checkSchedules(options: CheckOptions): number | string {
   const { zone, fromMs, untilMs, unit } = options
   const tracked = patternsFor(options)

@@ -80,7 +80,8 @@ export class LocalTimeFactory {
 }
 
 function dateOf(date: Date): LocalDate {
-  const [year, month] = [date.getUTCFullYear(), date.getUTCMonth() + 1]
+  const year = date.getUTCFullYear()
+  const month = date.getUTCMonth() + 1
   const monthLength = new Date(Date.UTC(year, month, 0)).getUTCDate()
   return { year, month, day: date.getUTCDate(), weekday: date.getUTCDay(), monthLength }
 }

@@ -28,7 +28,8 @@ export class PatternGenerator {
   /** Generates a pattern with 5 fields, or 6 with seconds. */
   generate(hasSeconds: boolean): ReferencePattern {
     const second = hasSeconds ? this.#field(0, 59) : { text: '0', matches: (value: number) => value === 0 }
-    const [minute, hour] = [this.#field(0, 59), this.#hours()]
+    const minute = this.#field(0, 59)
+    const hour = this.#hours()
     const month = this.#withProbability(0.8) ? WILDCARD : this.#field(1, 12, MONTHS)
     const day = this.#withProbability(0.5) ? WILDCARD : this.#list(() => this.#dayOfMonth())
     const weekday = this.#withProbability(0.5) ? WILDCARD : this.#list(() => this.#dayOfWeek())
@@ -36,7 +37,8 @@ export class PatternGenerator {
     const isEither = !isBoth && !`${day.text}${weekday.text}`.includes('*')
     const isOn = memoizeByDate((date) => {
       if (!month.matches(date.month)) return false
-      const [isDay, isWeekday] = [day.matches(date), weekday.matches(date)]
+      const isDay = day.matches(date)
+      const isWeekday = weekday.matches(date)
       return isEither ? isDay || isWeekday : isDay && isWeekday
     })
     const fields = [minute, hour, day, month, { text: `${isBoth ? '+' : ''}${weekday.text}` }]

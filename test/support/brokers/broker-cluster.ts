@@ -112,7 +112,8 @@ export class BrokerCluster {
     // Broker 1 bootstraps the cluster. On later starts it joins the others, in case it has lost its disk.
     const seedHost = id > 1 ? hosts[0] : this.#isBootstrapped ? hosts[1] : undefined
     return {
-      ...{ host, port },
+      host,
+      port,
       dataDirectory: this.dataDirectoryOf(id),
       settings: {
         'peer.listener': `${host}:${peerPort}`,

@@ -73,7 +73,8 @@ function liveCountMax(leases: readonly ObservedLease[]): number {
     .filter(({ received, heldOrder }) => heldOrder > received.order)
     .flatMap(({ received, heldOrder }) => [[received.order, 1] as const, [heldOrder, -1] as const])
     .sort(([a], [b]) => a - b)
-  let [count, countMax] = [0, 0]
+  let count = 0
+  let countMax = 0
   for (const [, change] of changes) {
     count += change
     countMax = Math.max(countMax, count)

@@ -56,6 +56,7 @@ export function checkQuery(text: string, known: ReadonlyMap<string, Series>): Qu
   const grouped: string[] = []
   const textOf = ({ from, to }: Node): string => text.slice(from, to)
   parser.parse(text).iterate({
+    // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
     enter({ node, type }) {
       if (type.isError) errors.push(`no PromQL at ${node.from}: ${text.slice(node.from, node.from + 20)}`)
       else if (type.name === 'GroupingLabels') grouped.push(...node.getChildren('LabelName').map(textOf))

@@ -18,7 +18,8 @@ export const findVenvPython = (): ReturnType<typeof findPythonWith> =>
  */
 export async function installPython(name: string, packages: readonly string[]): Promise<string> {
   const directory = join(packageRoot, 'dist/venvs', name)
-  const [bin, stampFile] = [join(directory, 'bin'), join(directory, 'installed')]
+  const bin = join(directory, 'bin')
+  const stampFile = join(directory, 'installed')
   const stamp = [SDK, ...packages, readFileSync(join(SDK, 'pyproject.toml'), 'utf8')].join('\n')
   if (existsSync(stampFile) && readFileSync(stampFile, 'utf8') === stamp) return bin
   const options = { timeoutMs: INSTALL_MS_MAX }

@@ -89,7 +89,8 @@ type SendToEnvoy = (
 ) => Promise<Outcome>
 
 function envoyEndpoints(limits: LimitChecker): readonly LimitEndpoint[] {
-  const [route, method] = [rlsJsonRoute(limits), rlsGrpcMethod(limits)]
+  const route = rlsJsonRoute(limits)
+  const method = rlsGrpcMethod(limits)
   const json: SendToEnvoy = async (value, hitsAddend, descriptorHits, isNegativeHits) => {
     const descriptors = [{ entries: [{ key: 'user', value }], hitsAddend: descriptorHits, isNegativeHits }]
     const body = { domain: 'default', descriptors, hitsAddend }

@@ -97,7 +97,8 @@ describe.each(Object.entries(APPS))('the middleware for %s', (_, createApp) => {
   it('sets the RateLimit headers, and rejects a request over the limit', async () => {
     const { limit, handle, get } = await serve({ cost: async () => 2 })
     await millrace.limits.set(limit, { limit: 3, window: '1h' })
-    const [allowed, rejected] = [await get(), await get()]
+    const allowed = await get()
+    const rejected = await get()
     expect([await allowed.text(), rejected.status]).toEqual(['hello', 429])
     for (const { headers } of [allowed, rejected]) {
       expect(headers.get('ratelimit-policy')).toBe(`"${limit}";q=3;w=3600`)

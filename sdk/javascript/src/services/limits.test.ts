@@ -66,7 +66,8 @@ it('batches checks per event loop iteration, and queues them while two requests 
   expect(await Promise.all(results)).toEqual(Array(7).fill(ALLOWED))
   expect(requests).toEqual([])
   checkTogether(...Array.from({ length: 1500 }, (_none, index) => `${index}`))
-  const [large, rest] = [await next(), await next()]
+  const large = await next()
+  const rest = await next()
   expect([large.keys.length, rest.keys.length]).toEqual([1000, 500])
   large.respond()
   rest.respond()
@@ -89,7 +90,8 @@ it('fails sent and queued calls after 1 s', async () => {
 })
 
 it('fails over to the next broker if one is unreachable or times out', async () => {
-  const [silent, other] = [await start(), await start()]
+  const silent = await start()
+  const other = await start()
   const url = ['http://127.0.0.1:1', silent.url, other.url]
   const { limits } = new Millrace(url, silent.environment)
   const first = limits.check('all', 'a')

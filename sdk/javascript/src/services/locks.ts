@@ -70,7 +70,8 @@ export class Locks {
   async elect(name: string, lead: LockedWork<unknown>, options: ElectionOptions = {}): Promise<void> {
     rejectUnknownOptions(options, [...LOCK_OPTIONS, 'onError'])
     const { runtime, stoppers } = this.#transport
-    const [stopping, ended] = [new AbortController(), new AbortController()]
+    const stopping = new AbortController()
+    const ended = new AbortController()
     const stop = (): Promise<void> => {
       stopping.abort(new LockLostError(`lost lock ${name}: the client was closed`))
       return sleep(runtime, RESIGN_MS_MAX, ended.signal)

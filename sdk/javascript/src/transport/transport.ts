@@ -292,6 +292,7 @@ export class Transport {
    * Tries the route's leader once. Then tries the configured brokers in turn, starting with the last one that
    * worked, and backs off after each round.
    */
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   async #send<Body>(
     request: WireRequest,
     policy: CallPolicy,

@@ -68,6 +68,7 @@ function alternativesOf(schema: Schema): Schema[] {
   return anyOf?.flatMap(alternativesOf) ?? (also ? [schema, also] : [schema])
 }
 
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 function validate(declared: Schema | boolean | undefined, value: unknown, name: string): void {
   if (typeof declared !== 'object' || value === undefined) return
   const fail = (rule: string) => reject(`${name} must ${rule}; got ${JSON.stringify(value).slice(0, 100)}`)

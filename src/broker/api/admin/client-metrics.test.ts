@@ -6,7 +6,8 @@ import { CLIENT_METRICS_MAX } from '../../metadata/metadata-machine.ts'
 
 const { NONE, INVALID_CONFIG, INVALID_REQUEST, POLICY_VIOLATION } = ERROR_CODES
 const CLIENT_METRICS = 16
-const [SET, DELETE] = [0, 1]
+const SET = 0
+const DELETE = 1
 type Change = readonly [name: string, operation: number, value: string | null]
 
 async function alter(fixture: AdminFixture, resourceName: string, ...changes: Change[]): Promise<number> {

@@ -27,6 +27,7 @@ type DescribeTopicPartitionsResponse = ResponseOf<'DescribeTopicPartitions'>
  * - Unlike in Metadata, a partition without a leader is not an error.
  */
 export function describeTopicPartitionsHandler(ports: AdminPorts): Handler<'DescribeTopicPartitions'> {
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   return async (request) => {
     const timeSlice = new TimeSlice(ports.environment)
     const { topics: topicImages } = ports.metadata.image

@@ -193,6 +193,7 @@ class PendingFetch {
     return this.#canReadLastTopic
   }
 
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   async run(): Promise<FetchResponse | typeof CLOSE_CONNECTION> {
     const flow = this.#flow
     for (;;) {
@@ -232,6 +233,7 @@ class PendingFetch {
    * Reads each partition once, in order, and appends to `results`. Resolves to the total bytes of records
    * read.
    */
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   async #read(results: ReadResult[]): Promise<number> {
     let remainingBytes = this.#flow.maxBytes
     this.#lastCheckedTopic = null

@@ -68,6 +68,7 @@ export function listOffsetsHandler(
   registry: PartitionRegistry,
   environment: Environment,
 ): Handler<'ListOffsets'> {
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   return async (request, context) => {
     const { apiVersion } = context
     const timeoutMs = apiVersion >= TIMEOUT_SINCE ? clampCommitWaitMs(request.timeoutMs) : DEFAULT_TIMEOUT_MS

@@ -35,7 +35,8 @@ export async function orderAbortedTransactions(read: PartitionRead, offset: numb
     at + BATCH_HEADER_BYTES <= bytes.length;
     at += Math.max(BATCH_HEADER_BYTES, batchBytes(bytes, at))
   ) {
-    const [baseOffset, count] = [batchBaseOffset(bytes, at), batchRecordCount(bytes, at)]
+    const baseOffset = batchBaseOffset(bytes, at)
+    const count = batchRecordCount(bytes, at)
     // A consumer starts inside a filtered batch when it has passed the batch's last remaining record.
     if (count === 0 || (baseOffset < offset && count < batchNextOffset(bytes, at) - baseOffset)) continue
     const waiting = byProducer.get(batchProducerId(bytes, at)) ?? []

@@ -142,7 +142,8 @@ describe('ACL APIs', () => {
     )
     const named = (patternTypeFilter: number, resourceNameFilter: string) =>
       find({ patternTypeFilter, resourceNameFilter, resourceTypeFilter: TOPIC })
-    const [ANY_PATTERN, MATCH] = [1, 2]
+    const ANY_PATTERN = 1
+    const MATCH = 2
     expect(await named(ANY_PATTERN, 'orders')).toEqual(['orders 3 User:alice', 'orders 4 User:alice'])
     expect(await named(LITERAL, 'orders')).toEqual(['orders 3 User:alice'])
     expect(await named(LITERAL, '*')).toEqual(['* 3 User:alice'])

@@ -120,6 +120,7 @@ function* topologyTopics({
 /** Denies the hidden topics that a DescribeShareGroupOffsets request names, and omits other hidden topics. */
 const hideShareOffsets: RequestCheck<'DescribeShareGroupOffsets'> =
   (dependencies) => (request, context, handler) =>
+    // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
     mapResponse<'DescribeShareGroupOffsets'>(handler(request, context), async (response) => {
       const groups = []
       const timeSlice = new TimeSlice(dependencies.environment)

@@ -16,6 +16,7 @@ const TRANSFER_MS_MAX = 1000
  * shutdown. Resolves when no more can be transferred, or after `timeoutMs`. Unfinished transfers are
  * cancelled, because they block writes.
  */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export async function handOverLeaderships(
   partitions: Iterable<Partition>,
   environment: Environment,

@@ -56,7 +56,9 @@ class BootstrapFixture {
 
 it('the first listed broker bootstraps the cluster and the others join it', async () => {
   const brokers = new BootstrapFixture()
-  const [three, two, one] = [brokers.start('b3'), brokers.start('b2'), brokers.start('b1')]
+  const three = brokers.start('b3')
+  const two = brokers.start('b2')
+  const one = brokers.start('b1')
   await brokers.round()
   expect([one.outcome, two.outcome, three.outcome]).toEqual(['founds', 'waits', 'waits'])
   await brokers.startMember(1)

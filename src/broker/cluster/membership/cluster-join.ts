@@ -200,6 +200,7 @@ async function readInterruptedJoin(context: JoinContext): Promise<string[] | nul
   return addresses
 }
 
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 async function join(
   context: BootstrapContext,
   addresses: readonly string[],

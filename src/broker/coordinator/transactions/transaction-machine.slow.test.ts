@@ -332,7 +332,8 @@ describe('while a transaction is being completed', () => {
     const fresh = await fixture.end(producer, true, 2)
     expect(fresh.producerEpoch).toBe(0)
     expect((await fixture.end(fresh, false, 2)).error).toBe('CONCURRENT_TRANSACTIONS')
-    const [added, initialized] = [fixture.add(fresh, PARTITIONS_B, 2), fixture.init(fresh)]
+    const added = fixture.add(fresh, PARTITIONS_B, 2)
+    const initialized = fixture.init(fresh)
     await fixture.complete()
     expect(await added).toBe('NONE')
     await fixture.complete()

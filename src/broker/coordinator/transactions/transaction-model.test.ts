@@ -39,6 +39,7 @@ function checkInvariants(fixture: TransactionFixture): void {
 describe('random requests for one transactional ID', () => {
   it('never decrease the epoch, never report an abort as a commit, and replay to the same state', async () => {
     await fc.assert(
+      // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
       fc.asyncProperty(fc.array(stepArbitrary, { maxLength: 40 }), async (steps) => {
         let fixture = await TransactionFixture.start({ timeoutCheckMs: 1000 })
         let producer = { producerId: 1, producerEpoch: 0 }

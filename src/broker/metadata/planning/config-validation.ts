@@ -219,6 +219,7 @@ function valueErrorCode(resource: ConfigResource, text: string): ErrorName {
  * that is not set is a no-op, even if the name is unknown. Values are validated individually;
  * `validateResourceConfigs` checks the combined result.
  */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export function planConfigChanges(
   alteration: ConfigAlteration,
   current: ReadonlyMap<string, string>,

@@ -39,7 +39,8 @@ describe('a new partition', () => {
 })
 
 describe('a learner', () => {
-  const [voter, learner] = [replicaOn(1), replicaOn(2, 1)]
+  const voter = replicaOn(1)
+  const learner = replicaOn(2, 1)
   /** Creates a cluster in which a partition is being reassigned from broker 1 to broker 2. */
   function reassigningCluster(): MetadataCluster {
     const cluster = MetadataCluster.of(THREE_BROKERS)
@@ -110,7 +111,8 @@ describe('a partition report', () => {
 
   it('writes one event for many partitions, and none if nothing changed', () => {
     const cluster = MetadataCluster.of(THREE_BROKERS)
-    const [topicA, topicB] = [cluster.create('a', { partitionCount: 2 }), cluster.create('b')]
+    const topicA = cluster.create('a', { partitionCount: 2 })
+    const topicB = cluster.create('b')
     const before = cluster.events.length
     const fields = { leaderEpoch: 1, minor: 0, voters: topicA.partitions[0]!.replicaIds, isr: [1] }
     const command = {
@@ -282,8 +284,12 @@ describe('automatic replica management', () => {
       brokerId: 1,
       brokerEpoch: cluster.state.brokers.get(1)!.epoch,
       partitions: partitions.map(({ index, voters, isr }) => ({
-        ...{ topicId: id, partition: index, leaderEpoch: 1, minor: 0 },
-        ...{ voters, isr },
+        topicId: id,
+        partition: index,
+        leaderEpoch: 1,
+        minor: 0,
+        voters,
+        isr,
       })),
     })
     cluster.register(2)

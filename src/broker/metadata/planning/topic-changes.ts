@@ -39,6 +39,7 @@ type TopicCreated = MetadataEvent & { readonly kind: 'topic-created' }
  * Returns the event that creates a topic, or a rejection. `remainingPartitions` is how many more partitions
  * may be created.
  */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export function planTopicCreation(
   creation: TopicCreation,
   state: MetadataState,

@@ -82,6 +82,7 @@ export function markerOf({ name, sourceClusterId }: Link): string {
 }
 
 /** Scans the security tables. Outside a task of `LinkSync.changes`, only the copies of promoted topics are stable. */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export function* readLocalAccess(tables: Pick<SecurityStore, 'entries'>, link: Link): Steps<LocalAccess> {
   const marker = markerOf(link)
   const copies = { topic: new Map<string, Rule[]>(), group: new Map<string, Rule[]>() }

@@ -126,6 +126,7 @@ export class ErasureCopier {
   }
 
   /** Resolves to the plan, if the source can have requests. Adds the topics whose requests it hides to `unlisted`. */
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   async #list(link: Link, topics: readonly Target[], unlisted: string[], problems: LinkProblem[]) {
     const { metadata, environment } = this.#context
     const { image } = metadata
@@ -324,6 +325,7 @@ export async function startDeferredErasures(
       if (topic === undefined) return { ...entry, coversAll: true }
       const isMirroring = mirrorOf(topic.configs)?.phase === 'mirroring'
       const length = Math.max(entry.endOffsets.length, topic.partitions.length)
+      // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
       const endOffsets = Array.from({ length }, (_, index) => {
         const end = entry.endOffsets[index] ?? 0
         const status = byPartition.get(`${topic.name} ${index}`)

@@ -18,6 +18,7 @@ const invalid = (message: string) => new LinkError('bad-request', message)
  * Converts a client's definition to the link to store, with the caller as its owner and with encrypted secrets.
  * @throws LinkError if the definition is invalid, or lacks a secret that must not be kept from `previous`
  */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export function linkFromDefinition(
   { owners, keyring }: LinkContext,
   caller: Caller,

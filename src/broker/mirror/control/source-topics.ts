@@ -84,6 +84,7 @@ export interface DescribedTopic extends SourceTopic {
  * cannot mirror to `problems` as errors, and those that its patterns leave out as warnings.
  * @param alsoListed Source topics to list whatever the patterns are.
  */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export async function listSourceTopics(
   context: LinkContext,
   link: Link,

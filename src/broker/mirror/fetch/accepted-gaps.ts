@@ -17,7 +17,8 @@ export function addRange(ranges: OffsetRange[], [start, end]: OffsetRange): void
     for (let index = 2; index < ranges.length; index++)
       if (distanceAt(index) < distanceAt(closest)) closest = index
     if (distanceAt(closest) > 0 && ranges.length <= RANGES_MAX) return
-    const [first, second] = [ranges[closest - 1]!, ranges[closest]!]
+    const first = ranges[closest - 1]!
+    const second = ranges[closest]!
     ranges.splice(closest - 1, 2, [first[0], Math.max(first[1], second[1])])
   }
 }

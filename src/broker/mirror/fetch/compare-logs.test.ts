@@ -30,8 +30,13 @@ function logOf(entries: readonly Entry[]) {
 
 function compare(source: readonly Entry[], mirror: readonly Entry[], fields: Partial<Comparison> = {}) {
   return compareLogs({
-    ...{ source: logOf(source), mirror: logOf(mirror), environment: systemEnvironment, isCompacted: true },
-    ...{ startOffset: () => 0, catchUp: async () => source.length, isExcepted: () => false },
+    source: logOf(source),
+    mirror: logOf(mirror),
+    environment: systemEnvironment,
+    isCompacted: true,
+    startOffset: () => 0,
+    catchUp: async () => source.length,
+    isExcepted: () => false,
     turns: new SerialQueue(),
     ...fields,
   })
@@ -151,7 +156,8 @@ it('agrees with the latest values of random logs whose keys do not fit into its 
         const isReplaced = written.slice(offset + 1).some((later) => later![0] === entry![0])
         return offset < end && (isReplaced || entry![1] === null) ? null : entry
       })
-    const [source, mirror] = [compacted(400), compacted(100 * random())]
+    const source = compacted(400)
+    const mirror = compacted(100 * random())
     if (run % 2 === 1)
       mirror[
         mirror.findLastIndex(

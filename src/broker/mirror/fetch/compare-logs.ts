@@ -222,6 +222,7 @@ class ShareComparison {
   }
 
   /** Visits the records below `#endOffset` in order. */
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   async #merge(source: RecordStream, mirror: RecordStream): Promise<ShareResult> {
     const end = this.#endOffset
     for (;;) {
@@ -249,6 +250,7 @@ class ShareComparison {
     }
   }
 
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   #visit(theirs: RecordCursor | null, ours: RecordCursor | null): ShareResult {
     const { isCompacted, ends, isExcepted } = this.#comparison
     const record = (theirs ?? ours)!

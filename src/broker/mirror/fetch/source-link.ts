@@ -173,6 +173,7 @@ export class SourceLink implements MirrorLink {
     }
   }
 
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   async #confirmLeaders(nodeId: number): Promise<void> {
     const routed = [...this.#loops.values()].flatMap(({ partitions }) => [...partitions])
     const byTopic = groupBy(routed, ({ mirror }) => mirror!.topic)

@@ -28,7 +28,13 @@ function createMachine(memory = limitedMemory(1_000_000)) {
   }
   const header = () => machine.query({ kind: 'header', ...ID }) as SharePartitionHeader
   return {
-    ...{ machine, memory, events, effects, context, run, header },
+    machine,
+    memory,
+    events,
+    effects,
+    context,
+    run,
+    header,
     subscribe: (groupId = 'g', isCurrent = true) =>
       run({ kind: 'subscribe', groupId, topics: [{ topicId, partitionCount: 1 }], isCurrent }),
     load: (leaderEpoch = 1, { stateEpoch }: { stateEpoch: number } = header()) =>
@@ -48,7 +54,8 @@ function createMachine(memory = limitedMemory(1_000_000)) {
 it('fences earlier loads, delayed loads and deposed leaders', () => {
   const { subscribe, load, write } = createMachine()
   subscribe()
-  const [first, second] = [load(2), load(2)]
+  const first = load(2)
+  const second = load(2)
   expect([write(first, []), load(2, first), load(1), write(second, [])]).toEqual([
     FENCED,
     FENCED,

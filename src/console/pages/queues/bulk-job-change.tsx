@@ -178,7 +178,8 @@ async function runSteps(queue: string, action: BulkJobAction, header: Idempotenc
         body: { ...action, cursor: last.cursor },
       })
       const isOpen = progress.value === last
-      const [changed, skipped] = [last.changed + data.changed, last.skipped + data.skipped]
+      const changed = last.changed + data.changed
+      const skipped = last.skipped + data.skipped
       if (data.next === null) return { changed, skipped }
       const total = Math.max(last.total, changed + skipped + data.remaining)
       last = { cursor: data.next, changed, skipped, remaining: data.remaining, total }

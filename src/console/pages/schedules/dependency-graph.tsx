@@ -36,7 +36,8 @@ function componentsOf(schedules: readonly Schedule[]): Schedule[][] {
   const groups = new Map(schedules.map((schedule) => [schedule.id, [schedule]]))
   for (const schedule of schedules)
     for (const { id } of parentsOf(schedule)) {
-      const [upstream, own] = [groups.get(id), groups.get(schedule.id)!]
+      const upstream = groups.get(id)
+      const own = groups.get(schedule.id)!
       if (upstream === undefined || upstream === own) continue
       upstream.push(...own)
       for (const member of own) groups.set(member.id, upstream)
@@ -115,7 +116,9 @@ type Point = Readonly<typeof STEP>
 
 function Edge({ from, to, on }: { readonly from: Point; readonly to: Point; readonly on: string }) {
   const gap = STEP.x - NODE.width
-  const [startX, startY, endY] = [from.x + NODE.width, from.y + NODE.height / 2, to.y + NODE.height / 2]
+  const startX = from.x + NODE.width
+  const startY = from.y + NODE.height / 2
+  const endY = to.y + NODE.height / 2
   const curve = (rise: number) => `c${gap / 2} 0 ${gap / 2} ${rise} ${gap} ${rise}`
   // An edge that skips a layer runs between two rows, so that it crosses no node.
   const drop = to.x - from.x > STEP.x ? STEP.y / 2 : 0

@@ -176,7 +176,8 @@ export function DeleteRecords({ topic, count }: TopicProps) {
       body: {
         before,
         dry_run,
-        ...{ latest: {}, time: { time }, offset: { offset: Number(offset) } }[before],
+        ...(before === 'time' && { time }),
+        ...(before === 'offset' && { offset: Number(offset) }),
         ...(partition && { partition: Number(partition) }),
       },
     })

@@ -15,12 +15,10 @@ it('lists namespaces by name, with their settings and number of counters across 
   await request('POST', 'counters/web.old', { name: 'home' })
   await request('PUT', 'counter-namespaces/later', { ttl: '30d' })
   await request('PUT', 'counter-namespaces/web', { windows: true })
-  const [later, stock, web, old] = [
-    { name: 'later', counters: 0, settings: { ttl: '30d' } },
-    { name: 'stock', counters: 1 },
-    { name: 'web', counters: 40, settings: { windows: true } },
-    { name: 'web.old', counters: 1 },
-  ]
+  const later = { name: 'later', counters: 0, settings: { ttl: '30d' } }
+  const stock = { name: 'stock', counters: 1 }
+  const web = { name: 'web', counters: 40, settings: { windows: true } }
+  const old = { name: 'web.old', counters: 1 }
   expect(await request('GET', 'counters')).toEqual({ namespaces: [later, stock, web, old], next: null })
   expect(await request('GET', 'counters?limit=3')).toEqual({ namespaces: [later, stock, web], next: 'web' })
   expect(await request('GET', 'counters?limit=3&cursor=web')).toEqual({ namespaces: [old], next: null })

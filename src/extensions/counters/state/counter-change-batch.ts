@@ -165,6 +165,7 @@ export class CounterChangeBatch {
    * Stages one counter operation and returns its result. `atMs` is the time of the operation in Unix
    * milliseconds.
    */
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   stage(namespace: string, change: CounterChange, atMs: number): CounterChangeResult {
     const { name } = change
     const stored = this.#namespaces.get(namespace)

@@ -376,7 +376,8 @@ export class CounterMachine
   *samples(metric: string): Iterable<ServiceSample> {
     if (metric === SKIPPED_RECORDS_METRIC) return yield { labels: {}, value: this.#skippedRecords }
     if (metric === SKETCHES_METRIC) return yield* this.#sketches.samples()
-    let [index, rest] = [0, 0]
+    let index = 0
+    let rest = 0
     for (const [namespace, { counts }] of this.#namespaces.entries()) {
       const value = metric === INCREMENTS_METRIC ? (this.#incrementCounts.get(namespace) ?? 0) : counts.size
       if (index++ < SAMPLES_MAX) yield { labels: { namespace }, value }

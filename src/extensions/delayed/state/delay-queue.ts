@@ -119,7 +119,8 @@ export class DelayQueue {
     const rows = this.rows.rowsFrom(Math.max(startOffset, offset), countMax)
     const copied = this.#copiedRows.rowsFrom(offset, countMax)
     const merged: number[] = []
-    let [row, copy] = [0, 0]
+    let row = 0
+    let copy = 0
     while (merged.length < 2 * countMax && (row < rows.length || copy < copied.length)) {
       if (copy === copied.length || rows[row]! < copied[copy]!) merged.push(rows[row++]!, rows[row++]!)
       else merged.push(copied[copy++]!, copied[copy++]!)

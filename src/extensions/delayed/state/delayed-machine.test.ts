@@ -107,7 +107,8 @@ describe('DelayedMachine', () => {
       rows: [7, 1_000],
       scheduleIds: [],
     } as const
-    const [one, another] = [createFixture(), createFixture()]
+    const one = createFixture()
+    const another = createFixture()
     one.machine.apply(other)
     for (const { enqueue } of [one, another]) enqueue([7, 1_000])
     another.machine.apply(other)
@@ -186,7 +187,8 @@ describe('DelayedMachine', () => {
       machine.apply({ kind: 'pending', queue, topic: 'orders.delay', rows: [7, 1_000], scheduleIds: [] })
       if (count > 0) machine.apply({ kind: 'topic-deleted', queue })
     }
-    const [first, last] = [timers[0]![1], timers.at(-1)![1]]
+    const first = timers[0]![1]
+    const last = timers.at(-1)![1]
     expect(Number.isSafeInteger(last)).toBe(true)
     expect(machine.recordFor(first)).toMatchObject({ source: { partition: 0 }, offset: 7 })
     expect(machine.recordFor(last)).toBeNull()

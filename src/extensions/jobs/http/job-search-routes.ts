@@ -171,7 +171,8 @@ async function findJobs(
   options: Pick<JobScan, 'limit' | 'values' | 'isOldestFirst'>,
 ) {
   const { search: text, id, state, error_type: errorType, error_fingerprint: fingerprint, cursor } = filter
-  const [sinceMs, untilMs] = [parseTime('since', filter.since), parseTime('until', filter.until)]
+  const sinceMs = parseTime('since', filter.since)
+  const untilMs = parseTime('until', filter.until)
   const query = {
     kind: 'list-jobs',
     ...request.parameters,

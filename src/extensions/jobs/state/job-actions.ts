@@ -125,7 +125,8 @@ export function changeJobs(
           )
           .map(jobIdOf)
           .reverse()
-  let [doneCount, changedCount] = [0, 0]
+  let doneCount = 0
+  let changedCount = 0
   for (let cost = 0; doneCount < ids.length && cost < STEP_DEPENDENCIES_MAX; doneCount++) {
     const job = changes.find(ids[doneCount]!)
     if (job === undefined || (state !== undefined && STATE_OF_STAGE[job.stage] !== state)) continue

@@ -30,6 +30,7 @@ import {
 import { TEXTS_MAX } from './text-table.ts'
 
 /** Adds all of the jobs to a queue, or none of them. */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export function enqueueJobs(
   store: QueueStore,
   queue: Queue,

@@ -135,7 +135,8 @@ export class JobLeases {
     const queue = this.#queues.get(name)!
     const changes = new JobChanges(queue, context)
     const leased = ids.flatMap((id) => {
-      const [job, lease] = [queue.jobs.find(id)!, queue.leases.get(id)!]
+      const job = queue.jobs.find(id)!
+      const lease = queue.leases.get(id)!
       if (job.isAtMostOnce && job.isReceived) return []
       this.#renew(changes, job, lease, context)
       return leasedJob(queue, job, id, lease, context)

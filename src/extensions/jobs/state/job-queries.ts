@@ -53,7 +53,8 @@ export function scanJobs(
   const { errorType, messageHash, values, limit } = query
   const errorHash = errorType === undefined ? undefined : hasher.errorType(errorType)
   const jobs: StoredJob[] = []
-  let [bytes, visitCount] = [0, 0]
+  let bytes = 0
+  let visitCount = 0
   const next = scanCandidates(queue, query, (job) => {
     const record = job.sequence > 0 ? table.attempts.get(recordKey(job, 1)) : undefined
     if (errorHash !== undefined && record?.errorHash !== errorHash) return ++visitCount < ERROR_LOOKUPS_MAX

@@ -34,7 +34,8 @@ export function describeActivity(
   })
   const expected = [...used.map(({ name }) => name), ...handled]
   const workers = owners.slice(0, LISTED_WORKERS_MAX).map((owner): WorkerActivity => {
-    const [held = [], poll] = [leases.get(owner), polls.get(owner)?.at(-1)]
+    const held = leases.get(owner) ?? []
+    const poll = polls.get(owner)?.at(-1)
     const { handlers } = poll ?? queue.workers.get(held[0]!)!
     const firstStartMs = held.reduce(
       (first, { startedMs = first }) => Math.min(first, startedMs),

@@ -68,7 +68,8 @@ export class QueueMonitor {
       monotonicMs - (lastStartMs ?? stats.firstSeenMs ?? monotonicMs),
     )
     if (job.stage !== 'waiting' || stored.isPaused || idleMs < OBSTACLE_MS) return undefined
-    const [name, lists] = [text ?? '', [...this.#handlersOf(queue)]]
+    const name = text ?? ''
+    const lists = [...this.#handlersOf(queue)]
     if (lists.some((list) => !list || list.names.has(name))) return undefined
     const cause = lists.length === 0 ? 'has no free workers' : `has no worker with a handler for "${name}"`
     return { name, reason: `job ${jobIdOf(job)} cannot start, because queue ${stored.name} ${cause}` }
@@ -77,7 +78,8 @@ export class QueueMonitor {
   /** Counts the jobs without a handler, and returns the longest time for which one of their names has had no start. */
   #unhandledJobs(queue: Queue, { wallMs, monotonicMs }: ScrapeTime) {
     const names = this.unhandledNames(queue)
-    let [count, idleMs] = [0, 0]
+    let count = 0
+    let idleMs = 0
     for (const [id, lane] of queue.jobs.lanes) {
       if (!names.has(nameIdOfLane(id))) continue
       const startMs =
@@ -177,11 +179,9 @@ export class QueueMonitor {
   /** Yields the samples of one of `JOB_METRICS`. The broker adds up samples that have the same labels. */
   *samples(metric: string, time: ScrapeTime): Generator<ServiceSample, void, undefined> {
     if (metric.startsWith(JOBS_BY_NAME_METRIC.name)) return yield* this.#samplesByName(metric)
-    const [counter, gauge, histogram] = [
-      JOB_COUNTERS.find(({ name }) => name === metric)?.field,
-      QUEUE_GAUGES.find(({ name }) => name === metric)?.field,
-      JOB_HISTOGRAMS.find(({ name }) => name === metric)?.field,
-    ]
+    const counter = JOB_COUNTERS.find(({ name }) => name === metric)?.field
+    const gauge = QUEUE_GAUGES.find(({ name }) => name === metric)?.field
+    const histogram = JOB_HISTOGRAMS.find(({ name }) => name === metric)?.field
     let freeCount = Math.floor((histogram ? HISTOGRAM_QUEUES_MAX : METRIC_QUEUES_MAX) / this.#seriesDivisor)
     if (!gauge && !histogram) return yield* this.#countSamples(freeCount, counter)
     let oldestOtherMs = 0

@@ -262,7 +262,8 @@ export class QueueStore implements ValueCapability {
   #change(name: string, change: (queue: Queue) => void): void {
     const queue = this.get(name)
     if (queue === undefined) return
-    const [memoryBytes, diskBytes] = [jobBytesOf(queue), queue.jobs.diskBytes]
+    const memoryBytes = jobBytesOf(queue)
+    const diskBytes = queue.jobs.diskBytes
     change(queue)
     this.memoryOf(queue.stored).add(jobBytesOf(queue) - memoryBytes)
     this.diskOf(queue.stored).add(queue.jobs.diskBytes - diskBytes)
@@ -315,6 +316,7 @@ export class QueueStore implements ValueCapability {
     this.#leaseIndex.remove(id, lease)
   }
 
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   *checkpoint(): Generator<QueueEvent, void, undefined> {
     yield { kind: 'job-counters', range: this.#lastRange, token: this.#leaseIndex.lastToken }
     yield* this.receipts.checkpoint()

@@ -8,7 +8,8 @@ it.each([
 ])('stores a %i-bit field big-endian, rounded down and within its own bytes', (bits, read, write) => {
   const powers = Array.from({ length: bits }, (_, bit) => 2 ** bit)
   for (const value of [0, ...powers, ...powers.map((power) => 2 * power - 0.25)]) {
-    const [actual, expected] = [Buffer.alloc(12, 0xa5), Buffer.alloc(12, 0xa5)]
+    const actual = Buffer.alloc(12, 0xa5)
+    const expected = Buffer.alloc(12, 0xa5)
     const rows = rowsOf(actual.subarray(3))
     write(rows, 1, value)
     expected.writeUIntBE(Math.floor(value), 4, bits / 8)

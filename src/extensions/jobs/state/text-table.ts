@@ -51,7 +51,8 @@ export class TextTable<Entry extends TextEntry> {
   plan(texts: Iterable<string>): { readonly ids: Map<string, number>; readonly addedBytes: number } | null {
     const ids = new Map<string, number>()
     for (const text of texts) if (text !== '') ids.set(text, this.idOf(text) ?? 0)
-    let [next, addedBytes] = [1, 0]
+    let next = 1
+    let addedBytes = 0
     for (const [text, id] of ids) {
       if (id > 0) continue
       while (!this.#isFree(next, ids)) next++

@@ -186,7 +186,8 @@ describe('no element is lost or repeated', () => {
 
   it('if a cancellation fails', async () => {
     const { cluster, client, block } = setUp()
-    const [gone, next] = [await block('blpop q 0'), await block('blpop q 0')]
+    const gone = await block('blpop q 0')
+    const next = await block('blpop q 0')
     cluster.faults.push(...Array(20).fill(NEVER))
     gone.interrupt(true)
     await cluster.until(gone.reply, 200)

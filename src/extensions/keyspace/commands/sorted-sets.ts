@@ -86,6 +86,7 @@ function parsePairs(args: Arguments, start: number, context: CommandContext): [n
   return pairs
 }
 
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 function add(args: Arguments, context: CommandContext): Reply {
   const { nx, xx, gt, lt, ch, incr, pairsStart } = parseAddFlags(args)
   const pairCount = (args.length - pairsStart) / 2

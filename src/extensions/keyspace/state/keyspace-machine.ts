@@ -251,6 +251,7 @@ export class KeyspaceMachine
     return { events, replies, timers: this.#timersAfter(runner) }
   }
 
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   #runBatch(batch: Batch, runner: RequestRunner): BatchResult {
     const replies: ByteString[][] = []
     const work: number[] = []

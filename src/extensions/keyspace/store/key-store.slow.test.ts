@@ -99,7 +99,9 @@ const SCORES = [Number.NEGATIVE_INFINITY, 0, 0.1, 2]
 /** Makes the same random change in a store and in its model. */
 function changeBoth(store: KeyStore, model: Model, below: (end: number) => number): void {
   const pick = <Item>(items: readonly Item[]) => items[below(items.length)]!
-  const [key, text, action] = [pick(KEYS), pick(TEXTS), below(1_000)]
+  const key = pick(KEYS)
+  const text = pick(TEXTS)
+  const action = below(1_000)
   let { type, rows, deadlineMs } = model.get(key) ?? {
     type: pick(['string', 'hash', 'list', 'set', 'zset']),
     rows: [],
@@ -107,7 +109,8 @@ function changeBoth(store: KeyStore, model: Model, below: (end: number) => numbe
   }
   const others = rows.filter((row) => row[0] !== text)
   const exists = others.length < rows.length
-  const [start, count] = [below(rows.length + 2), below(3)]
+  const start = below(rows.length + 2)
+  const count = below(3)
   if (action === 0) {
     store.flush()
     model.clear()
@@ -154,6 +157,7 @@ function changeBoth(store: KeyStore, model: Model, below: (end: number) => numbe
   else model.set(key, { type, rows, deadlineMs })
 }
 
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 it.each([1, 2, 3])('matches a model through rollbacks, expiry and rolling checkpoints (seed %i)', (seed) => {
   const random = seededRandom(seed)
   const below = (end: number) => Math.floor(random() * end)
@@ -304,7 +308,8 @@ describe('scan', () => {
   it('returns each lasting key once while the table grows, shrinks and fails over', () => {
     let store = new LoggedStore()
     store.seed({ uniqueId: () => 'first-leader' })
-    const [lasting, temporary] = [names('lasting', 200), names('temporary', 4_000)]
+    const lasting = names('lasting', 200)
+    const temporary = names('temporary', 4_000)
     setAll(store, lasting)
     const seen: string[] = []
     let step = 0

@@ -242,6 +242,7 @@ export class EventReader extends Reader implements EncodedEntry {
   readonly #text = this.buffer.latin1Slice(0, this.end)
 
   /** Applies the operations, without checking limits or deadlines. A flush replaces an entry of `tables`. */
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   applyTo(tables: EntryTable[], memory: MemoryPool): void {
     let table = tables[0]!
     for (let next = 0, count = 0; this.bytesLeft > 0; next++) {
@@ -319,6 +320,7 @@ export class EventReader extends Reader implements EncodedEntry {
     return this.position - length
   }
 
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   #edit(code: number, target: Value | undefined): void {
     if (code === SET_FIELDS || code === DELETE_FIELD) {
       for (let count = code === SET_FIELDS ? this.unsignedVarint() : 1; count > 0; count--) {

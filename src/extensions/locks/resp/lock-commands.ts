@@ -30,7 +30,8 @@ const REJECTIONS = respRejections('locks', 'the lock service is overloaded with 
 export function lockCommands(locks: LockRouter): readonly RespCommand[] {
   /** Renews or releases a lock. Returns 1, or 0 if the fencing token does not hold the lock. */
   const renewOrRelease = async (call: RespCall, kind: 'renew' | 'release'): Promise<ErrorReply | number> => {
-    const [name, token] = [call.text(0), call.integer(1)]
+    const name = call.text(0)
+    const token = call.integer(1)
     if (!LOCK_NAME.test(name)) return INVALID_NAME_ERROR
     if (token === null || token < 1) return INVALID_TOKEN_ERROR
     const reply = await locks.submit({ kind, name, token }, { principal: call.principal })
@@ -43,7 +44,9 @@ export function lockCommands(locks: LockRouter): readonly RespCommand[] {
       summary: 'Acquires a lock with the given TTL and returns its fencing token, or nil if the lock is held',
       requires: writePermission,
       async handle(call) {
-        const [name, ttlMs, owner] = [call.text(0), call.integer(1), call.count === 3 ? call.text(2) : '']
+        const name = call.text(0)
+        const ttlMs = call.integer(1)
+        const owner = call.count === 3 ? call.text(2) : ''
         if (!LOCK_NAME.test(name)) return INVALID_NAME_ERROR
         if (ttlMs === null || ttlMs < LOCK_TTL_MS_MIN || ttlMs > LOCK_DURATION_MS_MAX)
           return INVALID_TTL_ERROR

@@ -128,6 +128,7 @@ const UNLIMITED = {
  * exceptions). For other actions, such as a refund, the caller has already applied the action and this only
  * returns the quota status. Only the leader issues leases, and passes its `timeline` for them.
  */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export function evaluateCheck(
   levels: readonly LimitLevel<CheckableLimit>[],
   check: LimitCheck,

@@ -140,7 +140,9 @@ export function unpackResults([packedRules, values]: PackedResults): readonly Ch
     if (typeof first !== 'number') results.push({ error: first[0], ...(first[1] && { isInvalid: true }) })
     else if (first < 0) results.push(redirectTo(~first))
     else {
-      const [allowed, rule, details] = [first % 2 === 1, rules[first >> 1] ?? null, values[at + 3] as Details]
+      const allowed = first % 2 === 1
+      const rule = rules[first >> 1] ?? null
+      const details = values[at + 3] as Details
       results.push({
         allowed,
         remaining: values[at] as number,

@@ -209,7 +209,8 @@ function getOrCreateChild(parent: TreeNode, step: DescriptorStep): TreeNode {
   parent.children.set(text, node)
   if (step.wildcard === undefined) return node
   const { order, anywhere, shared } = step.wildcard
-  const [pattern, prefix] = [compileWildcardPattern(text), text.slice(0, -1)]
+  const pattern = compileWildcardPattern(text)
+  const prefix = text.slice(0, -1)
   const matches = (entry: string) => (anywhere === true ? pattern(entry) !== null : entry.startsWith(prefix))
   parent.wildcards.push({ order, node, sharedKey: shared === true ? text : null, matches })
   return node

@@ -36,7 +36,8 @@ export function homeRoutes(port: Port, limits: LimitChecker): readonly HttpRoute
       { ...route('sync', false), bodyBytesMax: SYNC_BYTES_MAX },
       isSyncRequest,
       async ({ sessionId, sequence, version, keys }, request) => {
-        const [domain, { principal }] = [domainOf(request), request]
+        const domain = domainOf(request)
+        const { principal } = request
         if (await port.isUnused())
           return { nowMs: 0, version: '', rules: [], keyResults: keys.map(() => null) }
         const reports = keys.map((report) =>

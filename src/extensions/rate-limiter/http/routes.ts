@@ -132,7 +132,8 @@ const crud = defineCrudRoutes('/v1/limits/:name', {
     return { json: rule, version: ruleVersion(rule), isNew: statesOf([reply]).length === 0 }
   },
   async remove(request, port) {
-    const [{ name }, { domain }] = [request.parameters, request.query]
+    const { name } = request.parameters
+    const { domain } = request.query
     const reply = await submitToHome(port, request, {
       kind: 'delete',
       name,

@@ -112,7 +112,8 @@ export class LinkedDomain {
       resolve(this.#unavailable(checks))
     }
     while (waiting.length > 0 && this.#inFlightCount < IN_FLIGHT_MAX) {
-      let [count, bytes] = [0, 0]
+      let count = 0
+      let bytes = 0
       const end = waiting.findIndex((forward, index) => {
         count += forward.checks.length
         bytes += forward.bytes

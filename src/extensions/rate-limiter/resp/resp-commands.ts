@@ -28,7 +28,8 @@ export function limitCheckCommand(limits: LimitChecker): RespCommand {
   // Consecutive calls usually name the same limit.
   let latest: NamedLimit | null = null
   const limitOf = (call: RespCall) => {
-    const [text, user] = [call.text(0), call.principal.name]
+    const text = call.text(0)
+    const user = call.principal.name
     if (latest?.text !== text || latest.user !== user) latest = parseLimitName(text, user)
     return latest
   }
@@ -125,12 +126,14 @@ export function throttleCommand(port: ServicePort<LimiterCommand, LimiterReply>)
 function parseThrottleCheck(call: RespCall): ThrottleCheck | ErrorReply {
   const key = parseKeyArgument(call, 0)
   if (key === null) return INVALID_LIMIT_KEY_ERROR
-  const [maxBurst, limit, periodSeconds] = [call.integer(1), call.integer(2), call.integer(3)]
+  const burstMax = call.integer(1)
+  const limit = call.integer(2)
+  const periodSeconds = call.integer(3)
   const cost = call.count === 5 ? call.integer(4) : 1
-  if (!isAmount(maxBurst) || !isAmount(limit) || !isAmount(periodSeconds) || !isAmount(cost))
+  if (!isAmount(burstMax) || !isAmount(limit) || !isAmount(periodSeconds) || !isAmount(cost))
     return INVALID_NUMBERS_ERROR
   if (limit === 0 || periodSeconds === 0 || periodSeconds > PERIOD_SECONDS_MAX) return INVALID_NUMBERS_ERROR
-  return [key, limit, 1000 * periodSeconds, maxBurst + 1, cost]
+  return [key, limit, 1000 * periodSeconds, burstMax + 1, cost]
 }
 
 function isAmount(value: number | null): value is number {

@@ -31,6 +31,7 @@ describe('quota slices of a leased limit', () => {
     let exhaustedCount = 0
     const histories = fc.array(step, { minLength: 100, maxLength: 400, size: 'max' })
     fc.assert(
+      // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
       fc.property(histories, (steps) => {
         const limit = leased(body)
         const allowedTimes: number[] = []

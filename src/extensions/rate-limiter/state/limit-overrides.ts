@@ -40,7 +40,8 @@ export class LimitOverrides {
   /** Returns the highest limit among the overrides, and how much more memory they would need under `rule`. */
   demandsUnder(rule: LimitRule): { readonly limitMax: number; readonly addedBytes: number } {
     const algorithm = algorithmOf(rule)
-    let [limitMax, addedBytes] = [0, 0]
+    let limitMax = 0
+    let addedBytes = 0
     this.byKey.forEachValue(({ definition: { limit }, rowBytes }) => {
       limitMax = Math.max(limitMax, limit)
       addedBytes += Math.max(0, rowBytesMax(algorithm, limit) - rowBytes)

@@ -650,7 +650,8 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
     const timers = this.#scheduleUsageTimers(domain)
     if (results.length === checks.length) {
       const usages = [...(usedKeys?.rows(limits, this.#nowMs) ?? [])]
-      const [nowMs, isByKey] = [this.#nowMs, this.partitioning.isByKey(domain, limits)]
+      const nowMs = this.#nowMs
+      const isByKey = this.partitioning.isByKey(domain, limits)
       const reply = progress.isPacked
         ? { packed: packResults(results), nowMs, isByKey }
         : { results, nowMs, isByKey }

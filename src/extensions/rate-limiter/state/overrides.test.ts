@@ -167,7 +167,8 @@ describe('the stored state of overrides', () => {
   }
 
   it('is the same wherever a checkpoint starts', () => {
-    const [machine, log] = [new LimiterMachine(), [] as LimiterEvent[]]
+    const machine = new LimiterMachine()
+    const log = [] as LimiterEvent[]
     const commands: LimiterCommand[] = [
       { ...API, kind: 'set', rule: ruleOf('fixed_window', 10) },
       overrideOf('acme', 100),

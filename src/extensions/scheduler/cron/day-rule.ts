@@ -42,7 +42,8 @@ export class DayRule {
     const { anyDay } = parser.dialect
     const isEither = !requiresBoth && !anyDay.test(day.text) && !anyDay.test(weekdays.text)
     return new DayRule((length, first) => {
-      const [month, week] = [monthMask(length, first), weekMask(length, first)]
+      const month = monthMask(length, first)
+      const week = weekMask(length, first)
       return isEither ? month | week : month & week
     })
   }

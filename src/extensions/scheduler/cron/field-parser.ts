@@ -101,6 +101,7 @@ export class CronFieldParser {
    * Returns the first and last value of `*`, `5`, `5-10`, `H`, `H(5-10)` or `5~10`. A single value with a
    * step extends to the end of the field.
    */
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   #parseRange(spec: CronFieldSpec, range: CronToken, hasStep: boolean): readonly [number, number] {
     const { text, position } = range
     const end = spec === WEEKDAY_FIELD ? 6 : spec.last
@@ -121,7 +122,8 @@ export class CronFieldParser {
     const last = name === 'millrace' && spec === WEEKDAY_FIELD && named === 0 && first > 0 ? 7 : named
     if (first > last && name === 'quartz' && spec !== YEAR_FIELD) return [first, last + sizeOf(spec)]
     if (first > last) {
-      const [start, stop] = [spec.names?.[0] ?? spec.first, spec.names?.at(-1) ?? end]
+      const start = spec.names?.[0] ?? spec.first
+      const stop = spec.names?.at(-1) ?? end
       this.addError(
         position,
         `a cron range cannot wrap around: write ${from!.text}-${stop},${start}-${to.text} instead`,

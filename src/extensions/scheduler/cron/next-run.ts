@@ -69,6 +69,7 @@ function nextTime(schedule: ParsedSchedule, afterMs: number): number | null {
  * Returns the next match of a cron pattern in Unix seconds, or null. Searches one period of constant UTC
  * offset at a time.
  */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 function nextCronTimeS(schedule: ParsedSchedule, pattern: CronPattern, afterS: number): number | null {
   const { zone, dst } = schedule
   const shouldCatchUp = compensatesForDst(schedule)

@@ -177,7 +177,8 @@ describe('a schedule', () => {
   })
 
   it('respects its start, end and run limit', () => {
-    const [startMs, endMs] = [Date.UTC(2026, 0, 5), Date.UTC(2026, 0, 7)]
+    const startMs = Date.UTC(2026, 0, 5)
+    const endMs = Date.UTC(2026, 0, 7)
     expect(runsOf('@daily', { startMs, endMs }, 9)).toEqual(['01-05T00:00', '01-06T00:00'])
     expect(runsOf('@daily', { startMs, limit: 3 }, 9)).toEqual(['01-05T00:00', '01-06T00:00', '01-07T00:00'])
   })

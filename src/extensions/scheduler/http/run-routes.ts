@@ -34,7 +34,8 @@ const backfillSchedule = defineRoute('POST', '/v1/schedules/:id/backfill', {
   async handle(request, schedules: SchedulerFacade) {
     const { id } = request.parameters
     const { start, end } = request.body
-    const [startMs, endMs] = [parseRfc3339(start), parseRfc3339(end)]
+    const startMs = parseRfc3339(start)
+    const endMs = parseRfc3339(end)
     if (startMs === null || endMs === null)
       return schedulerProblem(
         'bad-request',

@@ -73,7 +73,8 @@ describe('webhook HTTP API', () => {
   })
 
   it('never returns the TLS private key, and keeps it while the certificate is unchanged', async () => {
-    const [certificate, key] = [SENDER_CERTIFICATE, SENDER_KEY]
+    const certificate = SENDER_CERTIFICATE
+    const key = SENDER_KEY
     const created = await request('PUT', '/tls', shop({ tls: { certificate, key } }))
     expect(created.body.tls).toEqual({ certificate })
     const repeated = await request('PUT', '/tls', (await request('GET', '/tls')).body)

@@ -59,7 +59,8 @@ const bodies = async (path: string, count: number) =>
 
 describe('a tenant', () => {
   it('gets only its own events of the chosen types, and reads them with request and response', async () => {
-    const [ann, bob] = [await openPortal('ann'), await openPortal('bob')]
+    const ann = await openPortal('ann')
+    const bob = await openPortal('bob')
     const id = await ann.add('ann', { event_types: ['invoice.*'] })
     await bob.add('bob')
     await send('bob', 'invoice.paid', 1)
@@ -79,7 +80,8 @@ describe('a tenant', () => {
   })
 
   it("cannot reach another tenant's endpoint, one without a tenant, or one on another topic", async () => {
-    const [cat, eve] = [await openPortal('cat'), await openPortal('eve')]
+    const cat = await openPortal('cat')
+    const eve = await openPortal('eve')
     const { url } = fixture.receiver
     const ids = [await cat.add('cat'), 'untenanted', 'elsewhere']
     await fixture.request('PUT', '/untenanted', { url, topics: [TOPIC], event_types: ['none'] })
@@ -163,7 +165,9 @@ it('the tenant of a webhook cannot change', async () => {
 })
 
 it('a link stops working when it is revoked or replaced by newer ones', async () => {
-  const [first, second, third] = [await openPortal('max'), await openPortal('max'), await openPortal('max')]
+  const first = await openPortal('max')
+  const second = await openPortal('max')
+  const third = await openPortal('max')
   const statuses = () =>
     Promise.all([first, second, third].map(async ({ call }) => (await call('GET api/link')).status))
   expect((await fixture.request('DELETE', `/v1/tenants/other/portal-links/${second.link.id}`)).status).toBe(
@@ -215,7 +219,8 @@ it('a deny rule wins over the permissions on a tenant', async () => {
   )
   onTestFinished(() => secured.stop())
   const { call, add, attempts } = await openPortal('pat', {}, secured)
-  const [hidden, shown] = [await add('hidden'), await add('shown')]
+  const hidden = await add('hidden')
+  const shown = await add('shown')
   await secured.request('POST', `/v1/topics/${TOPIC}/records`, {
     headers: { tenant: 'pat' },
     value: { json: 1 },

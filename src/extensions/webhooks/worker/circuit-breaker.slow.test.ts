@@ -70,6 +70,7 @@ class Model {
 /**
  * Compares a circuit breaker with the model over random operations. Returns the transitions that occurred.
  */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 function simulate(seed: number): Set<BreakerTransition> {
   const random = seededRandom(seed)
   const below = (end: number): number => Math.floor(random() * end)
@@ -169,12 +170,10 @@ describe('a circuit breaker', () => {
 
   it('ignores the outcomes of requests that started before it opened', () => {
     const breaker = new CircuitBreaker({ min_requests: 1, open_ms: 100 })
-    const [first, second, third, fourth] = [
-      breaker.acquire(),
-      breaker.acquire(),
-      breaker.acquire(),
-      breaker.acquire(),
-    ]
+    const first = breaker.acquire()
+    const second = breaker.acquire()
+    const third = breaker.acquire()
+    const fourth = breaker.acquire()
     expect(breaker.recordFailure(first, 0)).toBe('opened')
     expect(breaker.recordSuccess(second)).toBeNull()
     expect(breaker.state).toBe('open')

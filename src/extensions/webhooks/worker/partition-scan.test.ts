@@ -57,7 +57,9 @@ it('yields in the middle of a page, without gaps or duplicates for webhooks that
     onRecordsMissed() {},
   }
   const scan: PartitionScan = new PartitionScan(ports, SOURCE, 'orders', 0, null, () => {})
-  const [first, second, third]: [number[], number[], number[]] = [[], [], []]
+  const first: number[] = []
+  const second: number[] = []
+  const third: number[] = []
   scan.join(progressAt('first', 0, first))
   const leaving = progressAt('second', 0, second)
   scan.join(leaving)

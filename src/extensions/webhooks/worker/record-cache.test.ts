@@ -16,7 +16,8 @@ function recordOf(megabytes: number): SourceRecord {
 
 it('charges memory once for a shared record, and frees it after the last delivery', () => {
   const records = new DeliveryRecordCache(limitedMemory(128 * MEGABYTE).cache)
-  const [shared, other] = [recordOf(40), recordOf(30)]
+  const shared = recordOf(40)
+  const other = recordOf(30)
   const deliveries = Array.from(
     { length: 1_000 },
     () => ({ record: null, progress: { dispatcher: { webhook } } }) as unknown as WebhookDelivery,
@@ -39,10 +40,8 @@ it('charges memory once for a shared record, and frees it after the last deliver
 
 it('limits a tenant whose requests hang before it limits the other tenants of its owner', () => {
   const records = new DeliveryRecordCache(limitedMemory(12 * MEGABYTE).cache)
-  const [hanging, neighbour] = [
-    { definition: { tenant: 'hanging' } },
-    { definition: { tenant: 'neighbour' } },
-  ]
+  const hanging = { definition: { tenant: 'hanging' } }
+  const neighbour = { definition: { tenant: 'neighbour' } }
   while (!records.isExhausted(hanging)) {
     const delivery = { record: null, progress: { dispatcher: { webhook: hanging } } }
     records.retain(delivery as unknown as WebhookDelivery, recordOf(1))

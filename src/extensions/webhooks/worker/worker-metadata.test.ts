@@ -47,7 +47,10 @@ it.each<[string, SourceTopic | null, boolean, boolean]>([
   const worker = new WebhookWorker(machine.store, {
     saturatedTopics: () => new Set(),
     isOutputFull: () => false,
-    ...{ submit, environment, logger: silentLogger, sender: {} as never },
+    submit,
+    environment,
+    logger: silentLogger,
+    sender: {} as never,
     keyring: new Keyring(),
     access: UNRESTRICTED_ACCESS,
     sourceTopics: {

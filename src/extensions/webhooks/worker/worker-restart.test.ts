@@ -33,7 +33,11 @@ const LOOKUP_MS = 100
 function storeOf(definition: Partial<WebhookDefinition>, attempts = 0, dueMs = 0): WebhookStore {
   const store = new WebhookStore()
   const webhook = {
-    ...{ id: 'hook', version: '1', secrets: [], pause: null, failingSinceMs: null },
+    id: 'hook',
+    version: '1',
+    secrets: [],
+    pause: null,
+    failingSinceMs: null,
     definition: { url: 'https://receiver', topics: [TOPIC], ...definition },
   }
   store.apply({ kind: 'webhook', webhook })

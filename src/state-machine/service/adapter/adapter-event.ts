@@ -230,7 +230,8 @@ function decodeFields(fields: unknown[]): InternalEvent | null {
     case 0: {
       const records = (fields[5] as EncodedRecord[]).map(decodeRecord)
       const charged = typeof fields[6] === 'string' ? { user: fields[6] } : {}
-      const [firstSequence, timestamp] = [numberAt(3), numberAt(4)]
+      const firstSequence = numberAt(3)
+      const timestamp = numberAt(4)
       return { kind: 'effects', target: id(), firstSequence, timestamp, records, ...charged }
     }
     case 1:

@@ -32,7 +32,8 @@ test("keeps a user's key for a day, and then frees its memory without a request"
 })
 
 test('restores receipts from a checkpoint', () => {
-  const [first, next] = [createFixture(), createFixture()]
+  const first = createFixture()
+  const next = createFixture()
   first.add()
   for (const event of first.keys.checkpoint()) next.keys.apply(event)
   expect([next.keys.has(KEY, 0), next.keys.begin(KEY, 1, 0, true)]).toEqual([true, 'done'])

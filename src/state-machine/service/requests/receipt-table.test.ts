@@ -8,7 +8,8 @@ const receiptOf = (key: number, version: number) =>
   Buffer.alloc(key % 500 === version ? 20_000 : LENGTHS[(key + version) % LENGTHS.length]!, key)
 
 test('restores rows of any size from a checkpoint during which rows are added, replaced and removed', () => {
-  const [table, restored] = [new ReceiptTable(), new ReceiptTable()]
+  const table = new ReceiptTable()
+  const restored = new ReceiptTable()
   const versions = new Map<number, number>()
   function set(key: number, version: number): Buffer {
     const row = encodeRow(hashesOf(key), version * TIME_UNIT_MS, receiptOf(key, version))

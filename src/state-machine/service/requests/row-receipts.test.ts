@@ -37,7 +37,8 @@ it('has a receipt for exactly the applied rows if a failover keeps only a part o
   first.send('a', 1, manyIds(1_000))
   expect(first.groups.length).toBeGreaterThan(2)
   for (const count of first.groups.keys()) {
-    const [next, kept] = [new ReceiptsFixture(), first.groups.slice(0, count).flat()]
+    const next = new ReceiptsFixture()
+    const kept = first.groups.slice(0, count).flat()
     for (const event of kept) next.apply(event)
     expect(next.close('a', 1)).toEqual(applied(...kept.flatMap(({ event }) => event ?? [])))
   }

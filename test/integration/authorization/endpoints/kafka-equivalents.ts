@@ -16,7 +16,9 @@ export type KafkaRequest = {
 
 const [NAME] = NAMES
 const MANAGED = `${NAME}.managed`
-const [TOPIC, BROKER, GROUP] = [2, 4, 32]
+const TOPIC = 2
+const BROKER = 4
+const GROUP = 32
 const QUEUE = `${NAME}.queue`
 const timeoutMs = 10_000
 const DRY_RUN = { validateOnly: true, timeoutMs }

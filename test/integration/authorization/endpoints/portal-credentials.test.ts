@@ -28,7 +28,8 @@ async function startPortal(settings: Readonly<Record<string, string>> = {}) {
 it('a portal link ends with the API key or password that created it', async () => {
   const { fixture, createLink } = await startPortal()
   const [user] = await fixture.addUsers(['app'])
-  const [leaked, other] = [await fixture.addKey('app', null), await fixture.addKey('app', null)]
+  const leaked = await fixture.addKey('app', null)
+  const other = await fixture.addKey('app', null)
   const links = [await createLink(leaked), await createLink(user!), await createLink(other)]
   const statuses = () => Promise.all(links.map((open) => open()))
   expect(await statuses()).toEqual([200, 200, 200])

@@ -115,7 +115,10 @@ function createCluster({ directory, entry }: HostsPlan, network: ChaosNetwork): 
   return new BrokerCluster({
     directory,
     hosts: HOSTS.map((id) => ({
-      ...{ host: network.hostOf(id), port: 9092, peerPort: 9192, httpPort: HTTP_PORT },
+      host: network.hostOf(id),
+      port: 9092,
+      peerPort: 9192,
+      httpPort: HTTP_PORT,
       nodeId: 1 + (id - 1) * NODE_ID_STEP,
       commandPrefix: network.commandPrefix(id),
     })),

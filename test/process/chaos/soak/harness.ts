@@ -113,8 +113,17 @@ async function soak(options: Options, directory: string, onSample: (sample: Samp
   const calmMs = options.calm * 1000
   const steady = new SoakRun({ directory, seed, source, pauseMs, calmMs, sampleIntervalMs, onSample })
   const report = await runChaos({
-    ...{ directory, network, seed, python, brokers: BROKERS.length, services: SERVICE_NAMES },
-    ...{ entry: null, only: '', encryption: null, power: null, clocks: null },
+    directory,
+    network,
+    seed,
+    python,
+    brokers: BROKERS.length,
+    services: SERVICE_NAMES,
+    entry: null,
+    only: '',
+    encryption: null,
+    power: null,
+    clocks: null,
     configOf: await secureBrokers(directory, BROKERS.map(network.hostOf)),
     shouldContinue: (_rounds, elapsedMs) => elapsedMs < durationMs,
     hasDeletions: true,

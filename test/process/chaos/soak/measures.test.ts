@@ -10,15 +10,19 @@ function failures(change: Change, minuteMax = 60): string[] {
       const minute = index / 2
       const level = Math.min(100, 6 * minute) + (index % 7) + (index % 11 === 0 ? 500 : 0)
       return {
-        ...{ minute, broker, rss: level, heap: level, buffers: level, descriptors: level, topicDisk: level },
-        ...{
-          latency: level,
-          tailLatency: level,
-          stateDisk: minute,
-          stateLog: index % 9,
-          leaders: 33,
-          cpu: 20,
-        },
+        minute,
+        broker,
+        rss: level,
+        heap: level,
+        buffers: level,
+        descriptors: level,
+        topicDisk: level,
+        latency: level,
+        tailLatency: level,
+        stateDisk: minute,
+        stateLog: index % 9,
+        leaders: 33,
+        cpu: 20,
         ...change(minute, broker),
       }
     }),

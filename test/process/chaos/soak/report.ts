@@ -27,10 +27,8 @@ export function csvRow(sample: Sample): string {
 
 /** Renders one panel for each measure, with one line for each broker, for light and dark themes. */
 export function graphsSvg(samples: readonly Sample[], minutes: number): string {
-  const [width, height] = [
-    2 * PANEL.width,
-    LEGEND_HEIGHT + Math.ceil(MEASURE_NAMES.length / 2) * PANEL.height,
-  ]
+  const width = 2 * PANEL.width
+  const height = LEGEND_HEIGHT + Math.ceil(MEASURE_NAMES.length / 2) * PANEL.height
   const brokers = [...new Set(samples.map(({ broker }) => broker))].sort()
   const legend = brokers.map((broker, index) => {
     const left = PANEL.left + index * 220

@@ -88,7 +88,8 @@ function isState(name: string): boolean {
 }
 
 async function measureDisk(directory: string): Promise<Partial<Sample>> {
-  const [state, topics]: [number[], number[]] = [[], []]
+  const state: number[] = []
+  const topics: number[] = []
   for (const name of await readdir(directory))
     (isState(name) ? state : topics).push((await allocatedBytes(join(directory, name))) / MIB)
   return { topicDisk: sumBy(topics, Number), stateDisk: sumBy(state, Number), stateLog: Math.max(...state) }

@@ -40,7 +40,10 @@ export class TrimmedLog implements Workload {
   readonly #context: WorkloadContext
   readonly #producer: Producer
   readonly #states: PartitionState[] = Array.from({ length: PARTITIONS }, (_, partition) => ({
-    ...{ partition, acknowledgedStart: 0, requestedStart: 0, endOffset: 0 },
+    partition,
+    acknowledgedStart: 0,
+    requestedStart: 0,
+    endOffset: 0,
   }))
 
   constructor(context: WorkloadContext) {

@@ -19,12 +19,17 @@ const RECORD_COUNT = 100_000
 
 /** Follows the guides with real processes. The buckets are in MinIO if it is installed, and otherwise directories. */
 it('a cluster that has lost its disks comes back from the bucket, and a deleted topic is recovered', async () => {
-  const [root, command, [port, httpPort]] = [testDirectory(), findMinio(), await freePorts(2)]
+  const root = testDirectory()
+  const command = findMinio()
+  const [port, httpPort] = await freePorts(2)
   const minio = command === null ? null : await Minio.start(command)
   onTestFinished(() => minio?.stop())
   const environment = {
-    ...{ ...MINIO_LOGIN, AWS_REGION: 'us-east-1', ...(minio && { AWS_ENDPOINT_URL: minio.endpoint }) },
-    ...{ MILLRACE_BOOTSTRAP: `127.0.0.1:${port}`, MILLRACE_HTTP: `127.0.0.1:${httpPort}` },
+    ...MINIO_LOGIN,
+    AWS_REGION: 'us-east-1',
+    ...(minio && { AWS_ENDPOINT_URL: minio.endpoint }),
+    MILLRACE_BOOTSTRAP: `127.0.0.1:${port}`,
+    MILLRACE_HTTP: `127.0.0.1:${httpPort}`,
   }
   const bucket = minio === null ? `${root}/` : 's3://backups/'
   const archive = `${bucket}archive/east${minio === null ? '' : `?endpoint=${minio.endpoint}`}`

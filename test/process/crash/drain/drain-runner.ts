@@ -102,7 +102,9 @@ class AckLatencies {
 export async function runDrains(plan: DrainPlan): Promise<DrainReport> {
   const ports = await freePorts(2 * BROKERS)
   const hosts = Array.from({ length: BROKERS }, (_, index) => ({
-    ...{ host: '127.0.0.1', port: ports[2 * index]!, peerPort: ports[2 * index + 1]! },
+    host: '127.0.0.1',
+    port: ports[2 * index]!,
+    peerPort: ports[2 * index + 1]!,
   }))
   const cluster = new BrokerCluster({ directory: plan.directory, hosts, settings: SETTINGS })
   const cli = async (line: string): Promise<string> => {
@@ -122,7 +124,10 @@ export async function runDrains(plan: DrainPlan): Promise<DrainReport> {
     }
     const { partitions, python } = plan
     const target: WorkloadTarget = {
-      ...{ bootstrap: cluster.bootstrap, topic: TOPIC, partitions, record },
+      bootstrap: cluster.bootstrap,
+      topic: TOPIC,
+      partitions,
+      record,
       recordsPerTick: RECORDS_PER_TICK,
     }
     const producers = [

@@ -92,7 +92,8 @@ function checkSeen({ name, target, seen }: PipelineOutcome, report: Report): voi
   for (const [partition, records] of target) {
     const consumed = seen.get(partition) ?? []
     for (let index = 0; index < Math.max(records.length, consumed.length); index++) {
-      const [actual, expected] = [describe(consumed[index]), describe(records[index])]
+      const actual = describe(consumed[index])
+      const expected = describe(records[index])
       if (actual === expected) continue
       report(
         'consumed-mismatch',

@@ -37,7 +37,8 @@ export class Observer {
     const ends = await topicEnds(this.#cluster, this.#source, 0)
     const isAtEnd = (committed: ReadonlyMap<number, number>): boolean =>
       [...ends].every(([partition, end]) => (committed.get(partition) ?? 0) >= end)
-    let [before, endMs] = ['', 0]
+    let before = ''
+    let endMs = 0
     for (;;) {
       const committed = await Promise.all(pipelines.map(({ group }) => this.committed(group)))
       const open = await this.open()

@@ -72,7 +72,8 @@ async function copy(partition: number, messages: readonly KafkaMessage[]): Promi
     await transaction.abort()
     return false
   }
-  const [first, end] = [Number(messages[0]!.offset), Number(messages.at(-1)!.offset) + 1]
+  const first = Number(messages[0]!.offset)
+  const end = Number(messages.at(-1)!.offset) + 1
   const partitions = [{ partition, offset: String(end) }]
   await transaction.sendOffsets({ consumerGroupId: group, topics: [{ topic: source, partitions }] })
   await transaction.commit()

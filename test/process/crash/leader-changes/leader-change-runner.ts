@@ -71,7 +71,9 @@ export async function runLeaderChanges(plan: LeaderChangePlan): Promise<readonly
     httpPort: ports[3 * index + 2]!,
   }))
   const cluster = new BrokerCluster({
-    ...{ directory, hosts, settings: SETTINGS },
+    directory,
+    hosts,
+    settings: SETTINGS,
     entryOf: () => entry,
     environmentOf: (id) => probeEnvironment(directory, id),
   })

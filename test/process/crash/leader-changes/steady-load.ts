@@ -87,7 +87,10 @@ export class SteadyLoad {
   async #commitBallast(): Promise<void> {
     const metadata = 'x'.repeat(BALLAST_METADATA_BYTES)
     const offsets = Array.from({ length: IDLE_PARTITIONS }, (_, partition) => ({
-      ...{ topic: IDLE, partition, offset: 0, metadata },
+      topic: IDLE,
+      partition,
+      offset: 0,
+      metadata,
     }))
     const groups = Array.from({ length: BALLAST_GROUPS }, (_, index) => `ballast-${index}`)
     await Promise.all(groups.map((group) => commitOffsets(this.#client, group, offsets)))

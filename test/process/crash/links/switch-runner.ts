@@ -92,7 +92,10 @@ async function prepareSite(
   return {
     index,
     brokers: new BrokerCluster({
-      ...{ directory, hosts, settings: COPY_SETTINGS, readyMs: 120_000 },
+      directory,
+      hosts,
+      settings: COPY_SETTINGS,
+      readyMs: 120_000,
       ...(entry && { entryOf: () => entry }),
     }),
     async run(line) {

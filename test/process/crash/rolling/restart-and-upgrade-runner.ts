@@ -183,13 +183,14 @@ class RollingRun {
     const { directory, services = [] } = this.#plan
     const http = hosts.map(({ host, httpPort }) => `${HTTP_LOGIN}@${host}:${httpPort}`)
     this.#services = await ServiceWorkloads.start(services, {
-      ...{ directory, http, send: toAnyBroker(http), bootstrap: this.cluster.bootstrap },
-      ...{
-        clientHost: LOCALHOST,
-        random: Math.random,
-        timeline: this.#timeline,
-        steadyPauseMs: SERVICE_PAUSE_MS,
-      },
+      directory,
+      http,
+      send: toAnyBroker(http),
+      bootstrap: this.cluster.bootstrap,
+      clientHost: LOCALHOST,
+      random: Math.random,
+      timeline: this.#timeline,
+      steadyPauseMs: SERVICE_PAUSE_MS,
     })
     await this.#load.start()
   }

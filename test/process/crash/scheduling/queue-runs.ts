@@ -30,7 +30,9 @@ export async function startQueueRuns({
     retryTimeoutMs: SETTLE_MS_MAX,
   })
   const violations = new Violations()
-  let [jobCount, workMsMax, hasStarted] = [0, WORK_MS_MAX, false]
+  let jobCount = 0
+  let workMsMax = WORK_MS_MAX
+  let hasStarted = false
   const work = async () => {
     hasStarted = true
     await sleep(random() * workMsMax)
@@ -51,6 +53,7 @@ export async function startQueueRuns({
     get completed() {
       return jobCount
     },
+    // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
     async settle() {
       workMsMax = 0
       let runCount = 0

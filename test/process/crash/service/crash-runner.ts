@@ -152,7 +152,8 @@ class WordCountRun {
    * load.
    */
   async #progress(): Promise<void> {
-    const [acked, completed] = [this.#acked, this.#clients.completed]
+    const acked = this.#acked
+    const completed = this.#clients.completed
     const endMs = performance.now() + PROGRESS_MS
     while (this.#acked === acked || this.#clients.completed === completed) {
       if (performance.now() > endMs)
@@ -196,7 +197,8 @@ class WordCountRun {
   }
 
   async #checkWhenSettled(): Promise<{ state: WordCountOutcome; violations: Violation[] }> {
-    let [changeCount, quietSinceMs] = [0, performance.now()]
+    let changeCount = 0
+    let quietSinceMs = performance.now()
     for (;;) {
       const state = await readState(this.#server.bootstrap, this.#clients)
       const violations = checkWordCount(this.#clients.commands, state, MACHINES)

@@ -95,8 +95,14 @@ export class FailoverClients {
   async start(site: PrimarySite, wasLossless: boolean): Promise<void> {
     if (!wasLossless) this.#abandonEra()
     const round: Round = {
-      ...{ number: this.#rounds.length + 1, site, stop: new AbortController(), granting: new Set() },
-      ...{ loops: [], records: [], increments: [], jobStates: [] },
+      number: this.#rounds.length + 1,
+      site,
+      stop: new AbortController(),
+      granting: new Set(),
+      loops: [],
+      records: [],
+      increments: [],
+      jobStates: [],
       tokens: { min: Number.POSITIVE_INFINITY, max: 0 },
     }
     this.#rounds.push(round)

@@ -61,7 +61,11 @@ describe('webhook delivery checker', () => {
   it('accepts a run in which each record was delivered and logged once', () => {
     expect(checkWebhookHistory(VALID)).toEqual({
       violations: [],
-      ...{ accepted: 3, dead: 0, repeated: 0, repeatedMax: 0, uncommittedMs: 0 },
+      accepted: 3,
+      dead: 0,
+      repeated: 0,
+      repeatedMax: 0,
+      uncommittedMs: 0,
     })
   })
 

@@ -46,6 +46,7 @@ export function isAnyBetween(
  * finished. Also reports requests that arrived after a later record without a failover in between. Each attempt
  * that got no response may arrive late once, because a busy receiver can read it after its retry.
  */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export function* outOfOrder(
   history: WebhookHistory,
   webhook: TestedWebhook,

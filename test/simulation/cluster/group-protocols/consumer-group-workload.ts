@@ -166,7 +166,10 @@ class Member {
     const response = await this.#client
       .callCoordinator(GROUP, 0, 'ConsumerGroupHeartbeat', 1, {
         ...defaultConsumerGroupHeartbeatRequest(),
-        ...{ groupId: GROUP, memberId: this.id, memberEpoch: this.#epoch, instanceId: this.#instanceId },
+        groupId: GROUP,
+        memberId: this.id,
+        memberEpoch: this.#epoch,
+        instanceId: this.#instanceId,
         topicPartitions:
           this.#owned.length === 0 ? [] : [{ topicId: this.#topicId, partitions: [...this.#owned] }],
         ...(this.#needsFullRequest && {
@@ -194,8 +197,11 @@ class Member {
     }))
     const response = await this.#client
       .callCoordinator(GROUP, 0, 'OffsetCommit', 9, {
-        ...{ groupId: GROUP, memberId: this.id, generationIdOrMemberEpoch: this.#epoch },
-        ...{ groupInstanceId: this.#instanceId, retentionTimeMs: -1 },
+        groupId: GROUP,
+        memberId: this.id,
+        generationIdOrMemberEpoch: this.#epoch,
+        groupInstanceId: this.#instanceId,
+        retentionTimeMs: -1,
         topics: [{ name: TOPIC, topicId: this.#topicId, partitions }],
       })
       .catch(nullIfNoResponse)

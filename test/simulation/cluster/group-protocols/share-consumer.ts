@@ -152,8 +152,14 @@ export class ModelShareConsumer {
     const batchSize = 1 + Math.floor(process.random() * RECORDS_MAX)
     const requestedMs = process.monotonicMs()
     const request = {
-      ...{ ...this.#ids, shareSessionEpoch: epoch, isRenewAck: false, maxRecords: batchSize, batchSize },
-      ...{ maxWaitMs: Math.ceil(this.#context.pauseMs), minBytes: 1, maxBytes: 64 * 1024 },
+      ...this.#ids,
+      shareSessionEpoch: epoch,
+      isRenewAck: false,
+      maxRecords: batchSize,
+      batchSize,
+      maxWaitMs: Math.ceil(this.#context.pauseMs),
+      minBytes: 1,
+      maxBytes: 64 * 1024,
       shareAcquireMode: Math.round(process.random()),
       topics: this.#topicsOf(added, held, 'release'),
       forgottenTopicsData: forgotten.length === 0 ? [] : [{ topicId: this.#topicId, partitions: forgotten }],
@@ -175,8 +181,12 @@ export class ModelShareConsumer {
     const { records } = fetchedRecords(result.records as Buffer, 0)
     const missing = this.#context.hasDiskDamage ? null : '(not in the response)'
     const common = {
-      ...{ partition: result.partitionIndex, memberId: this.#ids.memberId, host, requestedMs },
-      ...{ receivedMs: this.#client.process.monotonicMs(), lockEndMs: requestedMs + LOCK_MS },
+      partition: result.partitionIndex,
+      memberId: this.#ids.memberId,
+      host,
+      requestedMs,
+      receivedMs: this.#client.process.monotonicMs(),
+      lockEndMs: requestedMs + LOCK_MS,
     }
     const deliveries: Delivery[] = []
     for (const { firstOffset, lastOffset, deliveryCount: count } of result.acquiredRecords)

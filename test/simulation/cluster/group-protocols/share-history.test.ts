@@ -10,8 +10,16 @@ function historyOf(...deliveries: readonly Partial<Delivery>[]): ShareHistory {
   history.written(0, 0, 'job')
   for (const [index, overrides] of deliveries.entries())
     history.delivered({
-      ...{ partition: 0, offset: 0, value: 'job', memberId: `m${index}`, host: 'b1', count: index + 1 },
-      ...{ requestedMs: 10 * index, receivedMs: 10 * index + 1, lockEndMs: 100, ...overrides },
+      partition: 0,
+      offset: 0,
+      value: 'job',
+      memberId: `m${index}`,
+      host: 'b1',
+      count: index + 1,
+      requestedMs: 10 * index,
+      receivedMs: 10 * index + 1,
+      lockEndMs: 100,
+      ...overrides,
     })
   return history
 }

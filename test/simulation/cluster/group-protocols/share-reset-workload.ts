@@ -80,8 +80,15 @@ export class ShareResetWorkload implements GroupWorkload {
     if (host === null) return undefined
     const session = { groupId, memberId, isRenewAck: false }
     const { responses } = await client.call(host, 'ShareFetch', 2, {
-      ...{ ...session, shareSessionEpoch: 0, shareAcquireMode: 1, forgottenTopicsData: [] },
-      ...{ maxWaitMs: 0, minBytes: 1, maxBytes: 64 * 1024, maxRecords: 1, batchSize: 1 },
+      ...session,
+      shareSessionEpoch: 0,
+      shareAcquireMode: 1,
+      forgottenTopicsData: [],
+      maxWaitMs: 0,
+      minBytes: 1,
+      maxBytes: 64 * 1024,
+      maxRecords: 1,
+      batchSize: 1,
       topics: [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches: [] }] }],
     })
     await client.call(host, 'ShareAcknowledge', 2, { ...session, shareSessionEpoch: -1, topics: [] })

@@ -112,11 +112,8 @@ export async function checkEqual(pair: Pair): Promise<void> {
     }
   }
   for (const group of GROUPS) {
-    const [theirs, ours] = [
-      // concepts/links.md, "Group offsets": a copy never exceeds the end of the log.
-      await offsetsOf(pair, pair.source, group, (address) => ends.get(nameOf(address))),
-      await offsetsOf(pair, pair.mirror, group),
-    ]
+    const theirs = await offsetsOf(pair, pair.source, group, (address) => ends.get(nameOf(address)))
+    const ours = await offsetsOf(pair, pair.mirror, group)
     const isLocal = (text: string) =>
       !theirs.some((other) => other.startsWith(text.split('@')[0]!)) &&
       pair.localOffsets.has(`${group} ${text}`)

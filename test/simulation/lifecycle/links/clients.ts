@@ -174,7 +174,8 @@ export class Clients {
     const pair = this.#pair
     const record = this.newRecord()
     // A large batch would be validated by a worker thread, in real time.
-    const [name, value] = ['message.timestamp.after.max.ms', `${3 * HOUR_MS}`]
+    const name = 'message.timestamp.after.max.ms'
+    const value = `${3 * HOUR_MS}`
     const unusual = { ...record, timestamp: record.timestamp! + 2 * HOUR_MS }
     const set = (to: string | null) =>
       pair.kafka(pair.source, `set ${name} of ${address.topic} to ${to}`, (cluster) =>

@@ -186,8 +186,13 @@ export class Pair {
   /** The link as the operator adds it. */
   get definition(): Link {
     return {
-      ...{ name: LINK, sourceClusterId: '', topics: ['*'], prefix: '', groups: ['*'] },
-      ...{ copiesAcls: false, isPaused: false },
+      name: LINK,
+      sourceClusterId: '',
+      topics: ['*'],
+      prefix: '',
+      groups: ['*'],
+      copiesAcls: false,
+      isPaused: false,
       excludedTopics: [`${RECOVERED_PREFIX}*`],
       bootstrap: this.source.hosts.map(({ hostName }) => `${hostName}:9092`),
     }

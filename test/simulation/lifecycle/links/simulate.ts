@@ -61,7 +61,8 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
   ),
   'delete-records': operation(2, 0.3, ({ pair, address }) => operations.deleteRecords(pair, address)),
   transaction: operation(4, 0.5, ({ pair, clients }) => {
-    const [isCommit, openMs] = [pair.chance(0.5), pair.pick([0, 3_000, 12_000])]
+    const isCommit = pair.chance(0.5)
+    const openMs = pair.pick([0, 3_000, 12_000])
     pair.log(`source: ${isCommit ? 'commit' : 'abort'} a transaction after ${openMs} ms`)
     void clients.transact(pair.addresses, isCommit, openMs)
     return pair.sleep(500)

@@ -18,7 +18,8 @@ export async function heal(pair: Pair, stops: Stops): Promise<void> {
   await setPaused(pair, false)
   await setThrottle(pair, UNTHROTTLED)
   const ends = pair.addresses.map(({ topic, partition }) => ({
-    ...{ topic, partition },
+    topic,
+    partition,
     end: pair.source.leader(topic, partition)?.replica.lastStableOffset ?? 0,
   }))
   await pair.eventually(async () => {

@@ -38,7 +38,8 @@ async function stopDuring(operation: (typeof OPERATIONS)[string], step: number):
   const first = new MemoryFileSystem()
   const walLimits = { writeRateMin: 0, fileBytes: 65_536 }
   const directory = await openDirectory(first, { walLimits, config: { segmentBytesMax: 300 } })
-  const [log, other] = [await lead(directory, 0), await lead(directory, 1)]
+  const log = await lead(directory, 0)
+  const other = await lead(directory, 1)
   for (const each of [...Array(8).fill(log), other, other]) await appendFlushed(each)
   directory.journal.writeClaims()
   let changeCount = 0

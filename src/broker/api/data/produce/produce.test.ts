@@ -338,7 +338,8 @@ describe('Produce requests that follow a pending request', () => {
   it('G6: stay in order per partition and do not wait for other partitions', async () => {
     const { produceTo, order, waiting } = start()
     const large = batchOf(LARGE, { compression: 'gzip' })
-    const [next, other] = [batchOf(SMALL), batchOf(SMALL, { compression: 'lz4' })]
+    const next = batchOf(SMALL)
+    const other = batchOf(SMALL, { compression: 'lz4' })
     const first = produceTo(0, large)
     const second = produceTo(0, next)
     expect(syncErrors(produceTo(1, other))).toEqual([0])

@@ -46,6 +46,7 @@ export function* balancePool(pool: Pool, work: WorkMeter, options: BalanceOption
 }
 
 /** Water-filling: a binary search finds the highest load to which the pool can raise all its subscribers. */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 function* computeQuotas(pool: Pool, work: WorkMeter, options: BalanceOptions): Steps<Quota[]> {
   const quotas: Quota[] = []
   let total = pool.free.length

@@ -95,6 +95,7 @@ export function give(holding: Holding, partition: PoolPartition): void {
 }
 
 /** Gives each partition of a pool to at most `ownerCount` previous owners, and lists the rest as free. */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export function* keepPreviousTargets(pool: Pool, ownerCount: number, work: WorkMeter): Steps<void> {
   for (const holding of pool.holdings) {
     const { target } = holding.assignee.member

@@ -29,6 +29,7 @@ type Request = RequestOf<'ConsumerGroupHeartbeat'>
 type Result = ApiError | Omit<ResponseOf<'ConsumerGroupHeartbeat'>, keyof ApiError | 'throttleTimeMs'>
 
 /** Handles a well-formed ConsumerGroupHeartbeat request. Returns the fields of the response, or an error. */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export function consumerHeartbeat(
   entry: Group,
   request: Request,

@@ -30,7 +30,8 @@ it('balances active tasks, moves only those that it must, and puts each copy in 
       expect([active.length, new Set(active).size]).toEqual([2 * taskCount, 2 * taskCount])
       const copies: string[] = []
       for (const id of ids) {
-        const [before, after] = [tasksOf(previous, id, 'active'), tasksOf(targets, id, 'active')]
+        const before = tasksOf(previous, id, 'active')
+        const after = tasksOf(targets, id, 'active')
         expect(Math.abs(after.length - active.length / ids.length)).toBeLessThan(1)
         expect(after.filter((task) => before.includes(task))).toHaveLength(
           Math.min(before.length, after.length),

@@ -41,6 +41,7 @@ interface Task {
  * - Up to its share of the load, a member keeps its tasks, and then gets tasks that it had in the other role.
  *   The remaining tasks go to the least loaded members and processes.
  */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export function* assignSticky(
   members: Iterable<StickyMember>,
   subtopologies: TaskLayout['subtopologies'],

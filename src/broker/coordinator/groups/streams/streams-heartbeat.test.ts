@@ -124,7 +124,9 @@ it('delays the first assignment, and then assigns to all members at once', () =>
 })
 
 it('adds standbys when the config changes, and moves a copy within a process only after its release', () => {
-  const [a, b, sibling] = [new Thread('a'), new Thread('b'), new Thread('b2', 'b')]
+  const a = new Thread('a')
+  const b = new Thread('b')
+  const sibling = new Thread('b2', 'b')
   settle(a, b)
   configs['streams.num.standby.replicas'] = '1'
   settle(a, b)
@@ -137,7 +139,9 @@ it('adds standbys when the config changes, and moves a copy within a process onl
 })
 
 it('lists the existing partitions of each endpoint, and updates the list when partitions or members change', () => {
-  const [a, b, idle] = [new Thread('a'), new Thread('b'), new Thread('c')]
+  const a = new Thread('a')
+  const b = new Thread('b')
+  const idle = new Thread('c')
   const routes = () =>
     a.endpoints.map((each) =>
       each.activePartitions.map(({ topic, partitions }) => `${topic}${partitions}`).join(),
@@ -176,7 +180,8 @@ it('revokes all tasks while a source topic is missing, and continues with fewer 
 
 it('keeps all tasks after a failover to a broker with stale metadata', () => {
   configs['streams.num.standby.replicas'] = '1'
-  const [a, b] = [new Thread('a'), new Thread('b')]
+  const a = new Thread('a')
+  const b = new Thread('b')
   settle(a, b)
   setTopics({})
   configs = {}
@@ -197,7 +202,8 @@ it('sends the tasks again only if a member that has reconnected reports other ta
 })
 
 it('relays a shutdown request until the group is empty', () => {
-  const [a, b] = [new Thread('a'), new Thread('b')]
+  const a = new Thread('a')
+  const b = new Thread('b')
   settle(a, b)
   b.heartbeat({ memberEpoch: -1, shutdownApplication: true })
   expect(a.heartbeat().codes).toEqual([STATUS_CODES.SHUTDOWN_APPLICATION])

@@ -51,6 +51,7 @@ function validateSubtopology(subtopology: Subtopology, counts: ReadonlyMap<strin
  * without a specified count gets the largest count among the inputs of the subtopologies that write to it.
  * The largest counts spread downstream first, so each topic is visited once, even in a cycle.
  */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export function propagatePartitionCounts(
   { subtopologies }: Topology,
   sourceCountOf: (topic: string) => number,

@@ -29,7 +29,9 @@ function randomPart(random: () => number): Contribution {
 it('merging counter parts is commutative, associative and idempotent', () => {
   const random = seededRandom(5)
   for (let round = 0; round < 2_000; round++) {
-    const [a, b, c] = [randomPart(random), randomPart(random), randomPart(random)]
+    const a = randomPart(random)
+    const b = randomPart(random)
+    const c = randomPart(random)
     expect(mergeContribution(a, b)).toEqual(mergeContribution(b, a))
     expect(mergeContribution(mergeContribution(a, b), c)).toEqual(
       mergeContribution(a, mergeContribution(b, c)),
@@ -139,6 +141,7 @@ function settle(...clusters: readonly Cluster[]) {
 describe('counters of linked clusters', () => {
   it.each(['increments', 'resets', 'deletions'])(
     'converge despite late and repeated merges of %s',
+    // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
     (kind) => {
       const random = seededRandom(11)
       for (let round = 0; round < 20; round++) {
@@ -147,7 +150,9 @@ describe('counters of linked clusters', () => {
         const sent: { readonly to: Cluster; readonly merges: CounterChange[] }[] = []
         let sum = 0
         for (let step = 0; step < 40; step++) {
-          const [from, to, by] = [pick(), pick(), Math.floor(random() * 9) - 4]
+          const from = pick()
+          const to = pick()
+          const by = Math.floor(random() * 9) - 4
           for (const cluster of clusters) cluster.nowS++
           if (kind !== 'increments' && random() < 0.1) from.clear(kind === 'resets' ? 'reset' : 'delete')
           from.add(by)
@@ -256,7 +261,8 @@ describe('counters of linked clusters', () => {
       const backups = clusters.map((cluster) => [{ cluster, eventCount: 0 }])
       for (let bit = 0; bit < 30; bit++) {
         const index = below(3)
-        const [cluster, action] = [clusters[index]!, below(10)]
+        const cluster = clusters[index]!
+        const action = below(10)
         cluster.add(2 ** bit)
         if (action < 2) cluster.change(...cluster.read(clusters[(index + 1 + action) % 3]!))
         else if (action < 5) backups[index]!.push({ cluster, eventCount: cluster.events.length })
@@ -301,7 +307,8 @@ describe('counters of linked clusters', () => {
   it('subtract nothing twice if a restored cluster repeats a reset', () => {
     const [a, b] = threeClusters()
     a.add(80)
-    const [first, second] = [a.restored(), a.restored()]
+    const first = a.restored()
+    const second = a.restored()
     settle(a, b)
     a.clear('reset')
     settle(a, b)

@@ -27,7 +27,8 @@ function watch(request: Partial<TakeRequest> = {}): () => boolean | undefined {
 
 describe('a take of 0 jobs', () => {
   it('waits for a job that the worker has a handler for, and leases nothing', () => {
-    const [knows, lacks] = [watch({ names: ['a'] }), watch({ names: ['b'], owner: 'other' })]
+    const knows = watch({ names: ['a'] })
+    const lacks = watch({ names: ['b'], owner: 'other' })
     expect(queueState().status).toMatchObject({ workerCount: 2 })
     const [id, unknown] = enqueue({ name: 'a' }, { name: 'c' })
     expect([knows(), lacks()]).toEqual([true, undefined])

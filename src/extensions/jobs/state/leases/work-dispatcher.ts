@@ -78,7 +78,8 @@ export class WorkDispatcher {
    */
   *offer(queue: string, context: ServiceContext): Steps {
     yield* this.#maintenance.sweep(queue, context)
-    let [cost, wokenCount] = [0, 0]
+    let cost = 0
+    let wokenCount = 0
     const searches: Searches = { limited: new Set(), laneCount: 0 }
     for (const waiter of this.#waiting.of(queue)) {
       if (cost >= STEP_COST_MAX || searches.laneCount >= OFFER_LANES_MAX)

@@ -31,7 +31,8 @@ export function selectLanes(
 ): WorkerLanes {
   const lanes: WorkerLanes = { isolated: [], ordinary: [], needsRecheck: false }
   const key = { user, owner: take.owner }
-  const [worker, host] = [workers.get(key), workers.processes.get(key)]
+  const worker = workers.get(key)
+  const host = workers.processes.get(key)
   if (worker?.firstLease.isExclusive) return lanes
   const exclusiveSinceMs = host?.exclusiveLease?.startedMs
   if (exclusiveSinceMs !== undefined && Math.abs(wallMs - exclusiveSinceMs) < ACROSS_QUEUES_MS_MAX)

@@ -86,6 +86,7 @@ function header(kind: Kind, value: number): ByteString {
   return String.fromCharCode(sized + index) + encodeNumber(value, numberKind(kind), sizes[index]!)
 }
 
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 function unpack(lua: LuaStack, take: (size: number) => ByteString, depth: number): 1 {
   lua.spend(VALUE_WORK)
   lua.reserve()

@@ -10,8 +10,20 @@ const CONVERSION_WORK = 2
 const RECENT_LENGTH_MAX = 64
 /** The default size of each format option on x86-64. */
 const SIZES: Readonly<Record<string, number>> = {
-  ...{ b: 1, B: 1, h: 2, H: 2, i: 4, I: 4, l: 8, L: 8, T: 8 },
-  ...{ f: 4, d: 8, x: 1, c: 1, s: 0 },
+  b: 1,
+  B: 1,
+  h: 2,
+  H: 2,
+  i: 4,
+  I: 4,
+  l: 8,
+  L: 8,
+  T: 8,
+  f: 4,
+  d: 8,
+  x: 1,
+  c: 1,
+  s: 0,
 }
 
 interface Field {

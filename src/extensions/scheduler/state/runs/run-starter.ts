@@ -71,7 +71,8 @@ export class RunStarter {
     const isDue = progress.dueMs !== null && progress.dueMs <= nowMs
     if (!isDue && progress.pendingRuns?.length) return this.#startPendingRun(stored, timerId, context)
     if (!isDue && progress.backfill !== null) return this.#startNextBackfillRun(stored, timerId, context)
-    const [nextMs, dueMs] = [progress.nextMs!, progress.dueMs!]
+    const nextMs = progress.nextMs!
+    const dueMs = progress.dueMs!
     // A timer fires early if the clock has stepped back.
     if (!isDue) return this.#postpone(timerId, dueMs)
     const parsed = this.#stores.parsedSchedules.get(stored)

@@ -73,7 +73,8 @@ export function withFiredTime(
   const added: FiredRange = [joinsBefore ? before.pop()![0] : atMs, joinsAfter ? after.shift()![1] : atMs]
   const ranges = [...before, added, ...after]
   if (ranges.length <= FIRED_RANGES_MAX) return ranges
-  let [nearest, shortestMs] = [1, Number.POSITIVE_INFINITY]
+  let nearest = 1
+  let shortestMs = Number.POSITIVE_INFINITY
   for (let index = 1; index < ranges.length; index++) {
     const gapMs = ranges[index]![0] - ranges[index - 1]![1]
     if (gapMs < shortestMs) [nearest, shortestMs] = [index, gapMs]

@@ -116,7 +116,8 @@ class MissedRunCounter {
 
   /** Returns the scheduled time of the latest due run, using binary search. */
   #lastDue(fromMs: number): number {
-    let [foundMs, endMs] = [Math.max(fromMs, this.#progress.sinceMs), this.#nowMs]
+    let foundMs = Math.max(fromMs, this.#progress.sinceMs)
+    let endMs = this.#nowMs
     while (endMs - foundMs > 1) {
       const middleMs = Math.floor((foundMs + endMs) / 2)
       const next = this.#nextAfter(middleMs)

@@ -9,7 +9,8 @@ it('shares a parsed timetable between schedules, except for values derived from 
   const timetables = new ParsedScheduleCache()
   const scheduleOf = (id: string, definition: object) =>
     timetables.get({ id, definition: { pattern: '0 * * * *', target, ...definition }, endMs: null })
-  const [one, other] = [scheduleOf('one', {}), scheduleOf('other', {})]
+  const one = scheduleOf('one', {})
+  const other = scheduleOf('other', {})
   expect(other.timetable).toBe(one.timetable)
   expect([one.name, other.name]).toEqual(['one', 'other'])
   expect(scheduleOf('third', { zone: 'Asia/Kolkata' }).timetable).not.toBe(one.timetable)
