@@ -1,6 +1,7 @@
 import { rethrowAssertion } from '../base/assert.ts'
 import { sumBy } from '../base/collections.ts'
 import type { Environment } from '../base/environment.ts'
+import { RELEASE_LEVEL_MAX, unsupportedLevelMessage } from '../base/format-version.ts'
 import { RateThrottle } from '../base/rate-throttle.ts'
 import { PeriodicTask, sleep } from '../base/timing.ts'
 import { ERASURE_ENTRY_PREFIX } from '../broker/metadata/erasures.ts'
@@ -172,6 +173,16 @@ class BackupRun {
         'rejected',
         `repository ${repository.store.url} holds backups of cluster ${previous.clusterId}, but this is cluster ${snapshot.clusterId}; use a separate repository for each cluster`,
       )
+    // This release could miss data that a newer one needs, such as a new reference to the archive.
+    if (snapshot.featureLevel > RELEASE_LEVEL_MAX)
+      throw new StoreError(
+        'rejected',
+        unsupportedLevelMessage(
+          'the cluster',
+          snapshot.featureLevel,
+          'upgrade Millrace on this machine to back it up',
+        ),
+      )
     if (await wasRolledBack(source, this.#draft, snapshot.partitions)) {
       this.#checksErasures = true
       for (const partition of snapshot.partitions) this.#draft.reset(partition, partition.startOffset, false)
@@ -317,6 +328,7 @@ class BackupRun {
   async #buildManifest({
     clusterId,
     takenAtMs,
+    featureLevel,
     archiveDeleteDelayMs,
     partitions: copied,
     skippedPartitions,
@@ -334,6 +346,8 @@ class BackupRun {
       sequence,
       clusterId,
       takenAtMs,
+      // The backup reuses the pack files of the previous one, even if the cluster was rolled back to older disks.
+      featureLevel: Math.max(featureLevel, this.#previous?.featureLevel ?? 1),
       repositoryId: this.#previous?.repositoryId ?? this.#options.environment.randomBytes(12).toString('hex'),
       partitionCount: partitions.length,
       newBytes: this.#progress.newBytes,

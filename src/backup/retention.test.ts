@@ -14,6 +14,7 @@ function retained(policy: Partial<BackupRetentionPolicy>, nowMs = NOW_MS): strin
     sequence: index + 1,
     clusterId: 'c',
     repositoryId: 'r',
+    featureLevel: 1,
     partitionCount: 1,
     byteLength: 1,
     newBytes: 1,

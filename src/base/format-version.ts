@@ -2,7 +2,18 @@
  * The version of Millrace's own formats in data directories, metadata records and backups. Do not raise it: that
  * rejects all existing data, which releases promise to read. A new format needs a feature level instead (ADR 106).
  */
-export const FORMAT_VERSION = 12
+export const FORMAT_VERSION = 13
+
+/**
+ * The highest level of the feature `millrace.version` that this release supports. The finalized level decides which
+ * formats may be written. A new cluster starts at this level.
+ */
+export const RELEASE_LEVEL_MAX = 1
+
+/** Returns the error message for `subject`, such as "the backup", whose feature level is above `RELEASE_LEVEL_MAX`. */
+export function unsupportedLevelMessage(subject: string, level: number, advice: string): string {
+  return `${subject} is at feature level ${level}, but this release supports only levels up to ${RELEASE_LEVEL_MAX}: ${advice}`
+}
 
 /** Returns the error message for `subject`, such as "the backup", whose format version is not supported. */
 export function unsupportedFormatMessage(subject: string, version: number, adviceIfOlder: string): string {

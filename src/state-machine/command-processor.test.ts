@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { MemoryMachineLog } from '../../test/support/fakes/memory-state-machine-log.ts'
 import {
   type Command,
@@ -400,4 +400,14 @@ describe('CommandProcessor', () => {
     expect(replayed.machine.sum).toBe(machine.sum)
     expect(replayed.machine.resumed).toBe(1)
   })
+})
+
+test('gives each decision the feature level of that moment', async () => {
+  const { log, machine, processor } = await startProcessor()
+  const decide = vi.spyOn(machine, 'decide')
+  for (const level of [1, 2]) {
+    log.featureLevel = level
+    void processor.submit({ kind: 'add', by: 1 })
+  }
+  expect(decide.mock.calls.map(([, , context]) => context.featureLevel)).toEqual([1, 2])
 })

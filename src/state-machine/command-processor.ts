@@ -223,7 +223,7 @@ export class CommandProcessor<Command, Event, Reply, Effect = never, Query = nev
     })
   }
 
-  /** Reads the time and the sources of randomness for one decision. */
+  /** Reads the time, the feature level and the sources of randomness for one decision. */
   #context(): DecisionContext {
     const environment = this.#environment
     return {
@@ -231,6 +231,7 @@ export class CommandProcessor<Command, Event, Reply, Effect = never, Query = nev
       leadMs: environment.leadMs?.() ?? 0,
       expiryMs: () => expiryMs(environment),
       monotonicMs: environment.monotonicMs(),
+      featureLevel: this.#log.featureLevel,
       uniqueId: () => uuidToString(uuidFromRandom(environment.randomBytes(16))),
       random: () => environment.random(),
     }

@@ -39,6 +39,8 @@ export interface MachineLog {
   readonly endOffset: number
   /** All records below this offset are committed and survive the failure of a minority of replicas. */
   readonly highWatermark: number
+  /** The cluster's finalized level of `millrace.version`. It can rise at any time. */
+  readonly featureLevel: number
   /** Whether the disk is nearly full. Appends still succeed. */
   readonly isLowOnSpace: boolean
   /** Whether the remaining disk space is reserved. See `HostedMachine.needsDiskSpace`. */

@@ -7,8 +7,8 @@
 import type { RecordHeader } from '../protocol/records.ts'
 
 /**
- * The time and randomness that a state machine may use while it handles a command. Passing them in keeps the
- * machine deterministic.
+ * The time, randomness and feature level that a state machine may use while it handles a command. Passing them in
+ * keeps the machine deterministic.
  */
 export interface DecisionContext {
   /** Wall-clock time in ms since the Unix epoch. Use it for stored timestamps, delays and windows. */
@@ -19,6 +19,12 @@ export interface DecisionContext {
   expiryMs?(): number
   /** Monotonic time in ms. Use it for deadlines that exist only in memory. */
   readonly monotonicMs: number
+  /**
+   * The finalized level of `millrace.version`, as this broker knows it. Check it before a decision creates state that
+   * the previous release cannot store. The next leader may still see a lower level, so state that exists must be
+   * written again, as in a checkpoint, whatever the level (ADR 140).
+   */
+  readonly featureLevel: number
   /** Returns a new unpredictable ID of 22 base64url characters. */
   uniqueId(): string
   /** Returns a uniform random number in [0, 1), for jitter. */

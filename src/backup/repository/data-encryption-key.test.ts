@@ -17,6 +17,7 @@ const BACKUP: BackupManifest = {
   repositoryId: 'repository',
   takenAtMs: 1,
   sweep: { atMs: 1, spentBytes: [0, 0, 0] },
+  featureLevel: 1,
   partitionCount: 0,
   byteLength: 0,
   newBytes: 0,

@@ -1,6 +1,11 @@
 import { gzipSync } from 'node:zlib'
 import { getOrCreate } from '../../base/collections.ts'
-import { FORMAT_VERSION, unsupportedFormatMessage } from '../../base/format-version.ts'
+import {
+  FORMAT_VERSION,
+  RELEASE_LEVEL_MAX,
+  unsupportedFormatMessage,
+  unsupportedLevelMessage,
+} from '../../base/format-version.ts'
 import { isReservedTopic } from '../../broker/metadata/internal-topics.ts'
 import { exactObject } from '../../endpoint/json-schemas.ts'
 import { validateTopicName } from '../../model/formats/topic-name.ts'
@@ -67,6 +72,11 @@ export interface ManifestHeader {
   readonly repositoryId: string
   /** Wall-clock time of the cluster snapshot that the backup contains. */
   readonly takenAtMs: number
+  /**
+   * The level of `millrace.version` that a release needs to read the backup. The manifest and its pack files may use
+   * the formats of this level.
+   */
+  readonly featureLevel: number
   readonly partitionCount: number
   /** Total size of the record data in all pack files that the backup references. */
   readonly byteLength: number
@@ -155,6 +165,7 @@ const HEADER_SCHEMA = exactObject('header', {
     clusterId: matching('cluster ID', PRINTABLE),
     repositoryId: matching('repository ID', PRINTABLE),
     takenAtMs: integer('creation time', 0, TIME_MS_MAX),
+    featureLevel: integer('feature level', 1),
     partitionCount: integer('partition count'),
     byteLength: integer('size'),
     newBytes: integer('size'),
@@ -345,7 +356,12 @@ export function decodeManifestHeader(
     )
   if (format !== FORMAT_VERSION || headDigest !== headerDigestOf(line))
     throw new StoreError('corrupt', `${name} is corrupt: header checksum mismatch`)
-  const header = validateDocument<ManifestHeader>(name, HEADER_SCHEMA, line)
+  // A newer release may have added fields. After a rollback, this release must still find its own backups.
+  const isNewer = Number(line['featureLevel']) > RELEASE_LEVEL_MAX
+  const fields = Object.entries(line).filter(
+    ([field]) => !isNewer || Object.hasOwn(HEADER_SCHEMA.properties, field),
+  )
+  const header = validateDocument<ManifestHeader>(name, HEADER_SCHEMA, Object.fromEntries(fields))
   // Pruning deletes by this number, so a copied manifest must not stand for another backup.
   if (manifestKey(header.sequence) !== key) throw invalidFieldError(name, 'backup number')
   return { header, end, bodyDigest }
@@ -361,11 +377,16 @@ function parseHeaderLine(text: string, name: string): Readonly<Record<string, un
 
 /**
  * Decodes and validates the manifest stored as `key` in the repository at `url`.
- * @throws StoreError `corrupt`, or `rejected` for another format version
+ * @throws StoreError `corrupt`, or `rejected` for another format version or a newer feature level
  */
 export function decodeManifest(bytes: Buffer, url: string, key: string): BackupManifest {
   const name = `${url}/${key}`
   const { header, end, bodyDigest } = decodeManifestHeader(bytes, url, key)
+  if (header.featureLevel > RELEASE_LEVEL_MAX) {
+    const advice =
+      'upgrade Millrace on this machine, or restore a backup from before the upgrade with --until'
+    throw new StoreError('rejected', unsupportedLevelMessage(`backup ${name}`, header.featureLevel, advice))
+  }
   const body = bytes.subarray(end)
   if (sha256Hex(body) !== bodyDigest) throw new StoreError('corrupt', `${name} is corrupt: checksum mismatch`)
   const { topics, packs, sweep, erasures, deletedTopics } = parseDocument<ManifestBody>(

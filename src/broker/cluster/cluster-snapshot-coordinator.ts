@@ -29,6 +29,7 @@ import { nodeOfReplica } from '../../raft/model/replica-id.ts'
 import { BACKUPS, BACKUPS_ENTRY, backupStatuses, withBackupReport } from '../metadata/backups-entry.ts'
 import { InvalidEntryError } from '../metadata/cluster-entry.ts'
 import { EntryWriteError, updateEntry } from '../metadata/cluster-entry-writes.ts'
+import { releaseLevelOf } from '../metadata/features.ts'
 import { isReservedTopic, METADATA_TOPIC, METADATA_TOPIC_ID } from '../metadata/internal-topics.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
 import { writeFenceOf } from '../metadata/write-fence.ts'
@@ -307,6 +308,7 @@ export class ClusterSnapshotCoordinator {
       : new Map<number, unknown>()
     // Read the topics before commits resume, while the image still matches the reported metadata offset.
     const expected = this.#expectedTopics()
+    const featureLevel = releaseLevelOf(metadata.image)
     const isFenced =
       fence?.isConfirmed === true && !fence.allowsLinks && writeFenceOf(metadata.image)?.id === fence.id
     const takenAtMs = environment.wallMs()
@@ -322,6 +324,7 @@ export class ClusterSnapshotCoordinator {
       id: snapshotId,
       clusterId: metadata.image.clusterId,
       takenAtMs,
+      featureLevel,
       pauseMs,
       isFenced,
       archiveDeleteDelayMs:

@@ -8,7 +8,7 @@ import { promisesSettled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { BrokerOptions } from '../options/broker-options.ts'
 import { FeatureLevelReconciler } from './feature-level-reconciler.ts'
-import { isAtLevel, SUPPORTED_FEATURE_RANGES } from './features.ts'
+import { releaseLevelOf, SUPPORTED_FEATURE_RANGES } from './features.ts'
 import { MetadataNode } from './metadata-node.ts'
 
 const DELAY_MS = 60_000
@@ -70,7 +70,7 @@ describe('FeatureLevelReconciler', () => {
     }
   }
 
-  const isFinalized = () => isAtLevel(metadata.image, 2)
+  const isFinalized = () => releaseLevelOf(metadata.image) === 2
 
   it('finalizes a level after all brokers have run the new release for the configured delay', async () => {
     await advance(2 * DELAY_MS)

@@ -4,8 +4,8 @@ import {
   type FinalizedLevels,
   featureLevelOf,
   featureRangeOf,
-  isAtLevel,
   RELEASE_FEATURE,
+  releaseLevelOf,
 } from './features.ts'
 import { type CommandOf, type ItemRejection, reject } from './metadata-command.ts'
 import type { MetadataEvent } from './metadata-event.ts'
@@ -80,7 +80,7 @@ export function validateEventLevels(
   events: readonly MetadataEvent[],
 ): string | null {
   const requiredLevel = Math.max(0, ...events.map(({ kind }) => EVENT_LEVELS[kind]))
-  if (isAtLevel({ levels }, requiredLevel)) return null
-  const level = featureLevelOf(levels, RELEASE_FEATURE)
+  const level = releaseLevelOf({ levels })
+  if (level >= requiredLevel) return null
   return `This operation requires ${RELEASE_FEATURE} level ${requiredLevel}, but the cluster is at level ${level}: see 'millrace cluster features' to raise the feature level`
 }

@@ -5,7 +5,7 @@ import {
   MetadataCluster,
 } from '../../../test/support/fixtures/metadata-state-machine-fixture.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
-import { isAtLevel, SUPPORTED_FEATURE_RANGES } from './features.ts'
+import { releaseLevelOf, SUPPORTED_FEATURE_RANGES } from './features.ts'
 import { metadataEventCodec } from './metadata-codec.ts'
 import { ReleaseTooOldError } from './metadata-record-error.ts'
 
@@ -24,12 +24,12 @@ describe('a feature level', () => {
   it('is finalized from the start in a new cluster', () => {
     const cluster = MetadataCluster.of([null])
     expect(cluster.events.map(({ kind }) => kind)).toEqual(['features-finalized', 'broker-registered'])
-    expect(isAtLevel(cluster.state, 1)).toBe(true)
+    expect(releaseLevelOf(cluster.state)).toBe(1)
   })
 
   it('can be finalized only when all brokers support it, including fenced ones', () => {
     const cluster = clusterBeforeUpgrade()
-    expect(isAtLevel(cluster.state, 2)).toBe(false)
+    expect(releaseLevelOf(cluster.state)).toBe(1)
     for (const id of [1, 2]) cluster.register(id)
     cluster.fence(3)
     expect(finalize(cluster, 2)).toMatchObject({
@@ -40,9 +40,9 @@ describe('a feature level', () => {
     })
     cluster.register(3)
     expect(finalize(cluster, 2, 'millrace.version', true).errorCode).toBe(0)
-    expect(isAtLevel(cluster.state, 2)).toBe(false)
+    expect(releaseLevelOf(cluster.state)).toBe(1)
     expect(finalize(cluster, 2).errorCode).toBe(0)
-    expect(isAtLevel(cluster.state, 2)).toBe(true)
+    expect(releaseLevelOf(cluster.state)).toBe(2)
     expect(cluster.events.at(-1)).toMatchObject({ kind: 'features-finalized', epoch: 2 })
   })
 

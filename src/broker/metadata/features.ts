@@ -1,3 +1,5 @@
+import { RELEASE_LEVEL_MAX } from '../../base/format-version.ts'
+
 /** The inclusive range of levels that a release supports for one feature. */
 export type FeatureRange = readonly [name: string, min: number, max: number]
 
@@ -18,8 +20,6 @@ interface Feature {
 
 /** The feature that versions Millrace's own storage formats and peer messages. */
 export const RELEASE_FEATURE = 'millrace.version'
-/** The highest level of `millrace.version` that this release supports. A new cluster starts at it. */
-export const RELEASE_LEVEL_MAX = 1
 
 /**
  * The fixed level of Kafka's `metadata.version`, 4.0-IV3. It selects nothing in Millrace, but consoles derive
@@ -75,11 +75,11 @@ export function validateHandshakeFeatures(
 }
 
 /**
- * Whether the cluster has finalized `millrace.version` at `level` or higher, which is irreversible. Code must
- * check this before it writes a format or sends a peer message of that level.
+ * Returns the finalized level of `millrace.version`, which is never lowered. Code must check it before it writes a
+ * format or sends a peer message of a level above 1.
  */
-export function isAtLevel({ levels }: { readonly levels: FinalizedLevels }, level: number): boolean {
-  return featureLevelOf(levels, RELEASE_FEATURE) >= level
+export function releaseLevelOf({ levels }: { readonly levels: FinalizedLevels }): number {
+  return featureLevelOf(levels, RELEASE_FEATURE)
 }
 
 /** Returns the finalized level of a feature, or its default level if none is finalized. */

@@ -71,7 +71,7 @@ export interface MetadataImage {
   readonly topicsById: ReadonlyMap<Uuid, TopicImage>
   readonly brokers: ReadonlyMap<number, BrokerImage>
   readonly partitionCount: number
-  /** The finalized feature levels (see `isAtLevel`). `levelsEpoch` increases with each change to them. */
+  /** The finalized feature levels (see `releaseLevelOf`). `levelsEpoch` increases with each change to them. */
   readonly levels: FinalizedLevels
   readonly levelsEpoch: number
   /** Returns the dynamic configs of a broker id, or the cluster-wide defaults for ''. */

@@ -14,6 +14,7 @@ import { hasInternalTopicPrefix, partitionName } from '../../storage/files/file-
 import { isResourceExhaustion, type StorageError } from '../../storage/files/storage-error.ts'
 import type { Log, LogHooks } from '../../storage/log/log.ts'
 import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
+import { releaseLevelOf } from '../metadata/features.ts'
 import type { MetadataImage } from '../metadata/metadata-image.ts'
 import { isFullyFenced, isWriteFenced } from '../metadata/write-fence.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
@@ -112,6 +113,8 @@ export class PartitionRegistry {
   readonly damageReports = new DamageReports()
   readonly trimmer: LogTrimmer
   readonly replaySlices: SliceQueue
+  /** Returns the finalized level of `millrace.version` in this broker's metadata, or 1 until that is loaded. */
+  readonly featureLevel = (): number => (this.image === null ? 1 : releaseLevelOf(this.image))
   /** Returns whether the cluster is fenced, according to this broker's metadata. */
   readonly isWriteFenced = (): boolean => this.image !== null && isWriteFenced(this.image)
   readonly #isFullyFenced = (): boolean => this.image !== null && isFullyFenced(this.image)

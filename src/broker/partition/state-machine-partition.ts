@@ -26,6 +26,8 @@ interface SharedLogServices {
   readonly trimmer: LogTrimmer
   /** A failover loads dozens of state machines at once. Their replays take turns. */
   readonly replaySlices: SliceQueue
+  /** Returns the cluster's finalized level of `millrace.version`. */
+  readonly featureLevel: () => number
 }
 
 /** Adapts a partition of an internal topic to serve as a state machine's log, for one leader epoch. */
@@ -33,6 +35,7 @@ export class StateMachinePartition implements MachineLog {
   readonly #partition: Partition
   readonly #trimmer: LogTrimmer
   readonly #replaySlices: SliceQueue
+  readonly #featureLevel: () => number
   readonly leaderEpoch: number
   /**
    * The commit callback of the current state machine. Only one is stored, so that discarded state machines
@@ -40,7 +43,8 @@ export class StateMachinePartition implements MachineLog {
    */
   #commitCallback: () => void = () => {}
 
-  constructor(partition: Partition, { trimmer, replaySlices }: SharedLogServices) {
+  constructor(partition: Partition, { trimmer, replaySlices, featureLevel }: SharedLogServices) {
+    this.#featureLevel = featureLevel
     this.#trimmer = trimmer
     this.#replaySlices = replaySlices
     this.#partition = partition
@@ -62,6 +66,10 @@ export class StateMachinePartition implements MachineLog {
 
   get highWatermark(): number {
     return this.#partition.replica.highWatermark
+  }
+
+  get featureLevel(): number {
+    return this.#featureLevel()
   }
 
   get isOutOfSpace(): boolean {

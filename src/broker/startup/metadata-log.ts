@@ -1,4 +1,5 @@
-import type { Logger } from '../../base/logger.ts'
+import { rethrowAssertion } from '../../base/assert.ts'
+import { errorFields, type Logger } from '../../base/logger.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { batchBytes } from '../../protocol/record-batch.ts'
 import { FIRST_GENERATION, type ReplicaId, replicaIdOf } from '../../raft/model/replica-id.ts'
@@ -12,6 +13,7 @@ import type { BrokerImage } from '../metadata/broker-image.ts'
 import { decodeMetadataBatches } from '../metadata/decode-metadata-batches.ts'
 import { dynamicOption } from '../metadata/dynamic-option.ts'
 import { FeatureLevelReconciler } from '../metadata/feature-level-reconciler.ts'
+import { releaseLevelOf } from '../metadata/features.ts'
 import {
   KAFKA_METADATA_TOPIC,
   METADATA_TOPIC,
@@ -123,7 +125,24 @@ export async function openMetadata(
     delayMs: dynamicOption('features.auto.activation.delay.ms', options, metadata),
   })
   metadata.onClose(() => reconciler.close())
+  await followFeatureLevel(metadata, directory, logger)
   return metadata
+}
+
+/** Stores the cluster's feature level in the data directory, now and whenever a new level is finalized. */
+function followFeatureLevel(metadata: MetadataNode, directory: DataDirectory, logger: Logger): Promise<void> {
+  // After a failure, the directory keeps its older formats. That is safe, and the next start tries again.
+  const store = () =>
+    directory.raiseFeatureLevel(releaseLevelOf(metadata.image)).catch((error: unknown) => {
+      rethrowAssertion(error)
+      logger.warn('failed to store the feature level in the data directory', errorFields(error))
+    })
+  metadata.onClose(
+    metadata.subscribe(({ kind }) => {
+      if (kind === 'features-finalized') void store()
+    }),
+  )
+  return store()
 }
 
 /**

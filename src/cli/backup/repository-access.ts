@@ -224,6 +224,7 @@ function snapshotFromResponse(snapshot: Snapshot): ClusterSnapshot {
     id: snapshot.id,
     clusterId: snapshot.cluster_id,
     takenAtMs: snapshot.created_at_ms,
+    featureLevel: snapshot.feature_level,
     pauseMs: snapshot.pause_ms,
     isFenced: snapshot.fenced,
     archiveDeleteDelayMs: snapshot.archive_delete_delay_ms,

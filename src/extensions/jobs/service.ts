@@ -1,10 +1,10 @@
 import { defineService } from '../../state-machine/service/define-service.ts'
-import { messagePackCodec } from '../../state-machine/service/message-pack-codec.ts'
 import { jobRoutes, jobRows } from './http/job-routes.ts'
 import { QueueFacade } from './http/queue-facade.ts'
 import { queueRoutes } from './http/queue-routes.ts'
 import { jobManifest } from './manifest.ts'
 import { runMessageDigest } from './run-messages.ts'
+import { jobCodec } from './state/job-codec.ts'
 import type { DispatchCommand, JobCommand, JobQuery, JobReply, QueueLookup } from './state/job-commands.ts'
 import { JobMachine } from './state/job-machine.ts'
 import type { QueueEvent } from './state/queue-store.ts'
@@ -17,7 +17,7 @@ export const jobService = defineService<
   JobQuery | QueueLookup
 >({
   ...jobManifest,
-  codec: messagePackCodec(),
+  codec: jobCodec(),
   sources: {
     ...jobManifest.sources,
     createDigest: (_topic, partitionOf) =>

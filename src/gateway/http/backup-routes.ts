@@ -52,6 +52,9 @@ const SNAPSHOT = object('Snapshot', {
     created_at_ms: nonNegativeInteger(
       'When the backup snapshot was created, in milliseconds since the Unix epoch.',
     ),
+    feature_level: nonNegativeInteger(
+      "The cluster's finalized level of `millrace.version`, which selects the formats of the backup.",
+    ),
     pause_ms: nonNegativeInteger(
       'The longest time that a broker paused write acknowledgements to create the backup snapshot, in milliseconds.',
     ),
@@ -186,6 +189,7 @@ const DOCS = {
         id: 'pX2m0Qk7c1sVb9Zr',
         cluster_id: 'kLrN6Yh0QyOhQ9kYlbHzUg',
         created_at_ms: 1_798_113_610_052,
+        feature_level: 1,
         pause_ms: 14,
         fenced: false,
         archive_delete_delay_ms: null,
@@ -368,6 +372,7 @@ function snapshotJson(snapshot: ClusterSnapshot) {
     id: snapshot.id ?? '',
     cluster_id: clusterId,
     created_at_ms: takenAtMs,
+    feature_level: snapshot.featureLevel,
     pause_ms: pauseMs,
     fenced: isFenced,
     archive_delete_delay_ms: snapshot.archiveDeleteDelayMs,

@@ -30,6 +30,8 @@ export interface ClusterSnapshot {
   readonly id?: string
   readonly clusterId: string
   readonly takenAtMs: number
+  /** The cluster's finalized level of `millrace.version`. */
+  readonly featureLevel: number
   /** The longest time for which any broker paused commits for this snapshot. */
   readonly pauseMs: number
   /** Whether all brokers had confirmed a fence, so that the snapshot has every write that was ever acknowledged. */

@@ -35,7 +35,12 @@ import { SegmentSummaryStore } from '../log/segment-summary-store.ts'
 import type { RecoveryReport } from '../recovery/log-loader.ts'
 import { removeHeldEntries } from '../wal/held-entries.ts'
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts'
-import { checkDirectoryFormat, ensureFormatFile } from './directory-format.ts'
+import {
+  checkDirectoryFormat,
+  ensureFormatFile,
+  readFeatureLevel,
+  writeFeatureLevel,
+} from './directory-format.ts'
 import {
   checkJournalOwner,
   type DirectoryIdentity,
@@ -127,6 +132,13 @@ export class DataDirectory {
   readonly #foldedNames: Set<string> | null
   readonly #reopening = new Map<string, Promise<unknown>>()
   #cleanedLsn = 0
+  #featureLevel = 1
+  #wantedFeatureLevel = 1
+  readonly #storeFeatureLevel = coalesce(async () => {
+    const level = this.#wantedFeatureLevel
+    await writeFeatureLevel(this.#context.fileSystem, this.path, level)
+    this.#featureLevel = level
+  })
   /** Timers for the delayed removal of deleted partitions' directories. */
   readonly #removalTimers = new Set<Timer>()
 
@@ -196,6 +208,7 @@ export class DataDirectory {
       const ignoresCase = await fileSystem.ignoresCase(`${path}/${LOCK_NAME}`)
       const meta = await loadOrCreateIdentity(options)
       await ensureFormatFile(fileSystem, path)
+      const featureLevel = await readFeatureLevel(fileSystem, path)
       const health = new DirectoryHealth()
       health.onExhaustionChange = (exhaustion, log) => {
         if (exhaustion === null) logger.info('disk space is available again; accepting writes', { path })
@@ -213,7 +226,9 @@ export class DataDirectory {
       spaceMonitor = new DiskSpaceMonitor(context, path, options.diskSpaceLimits)
       const opened = await recoverLogs(options, context)
       if (health.failure !== null) throw health.failure
-      return new DataDirectory(options, meta, context, lock, spaceMonitor, opened, ignoresCase)
+      const directory = new DataDirectory(options, meta, context, lock, spaceMonitor, opened, ignoresCase)
+      directory.#featureLevel = featureLevel
+      return directory
     } catch (error) {
       await spaceMonitor?.close()
       lock.release()
@@ -229,6 +244,23 @@ export class DataDirectory {
   /** The fatal I/O error that failed the data directory, or null if there was none. */
   get failure(): StorageError | null {
     return this.#context.health.failure
+  }
+
+  /**
+   * The level of `millrace.version` whose file formats may be written to this directory. It rises only once it is
+   * durable, so an older release never tries to recover such a file.
+   */
+  get featureLevel(): number {
+    return this.#featureLevel
+  }
+
+  /** Stores a level that the cluster has finalized, unless the directory has it. Rejects on a disk error. */
+  async raiseFeatureLevel(level: number): Promise<void> {
+    if (level <= this.#featureLevel) return
+    this.#wantedFeatureLevel = Math.max(this.#wantedFeatureLevel, level)
+    this.#operations.throwIfClosing(this.path)
+    // Tracked, so that the write ends before the directory's lock is released. It has no journal record.
+    await this.#operations.run(() => this.#storeFeatureLevel().then(() => 0))
   }
 
   /** The number of times that a log has waited more than 2 s for the disk. */

@@ -1,4 +1,9 @@
-import { FORMAT_VERSION, unsupportedFormatMessage } from '../../base/format-version.ts'
+import {
+  FORMAT_VERSION,
+  RELEASE_LEVEL_MAX,
+  unsupportedFormatMessage,
+  unsupportedLevelMessage,
+} from '../../base/format-version.ts'
 import { crc32c } from '../../protocol/crc32c.ts'
 import {
   batchBytes,
@@ -16,6 +21,8 @@ import { nullIfDamaged, StorageError } from '../files/storage-error.ts'
  * line.
  */
 const FORMAT_FILE_NAME = 'format-version'
+/** The file with the directory's feature level, in the same encoding. A directory without it is at level 1. */
+const LEVEL_FILE_NAME = 'feature-level'
 /** The prefix of Millrace's internal topics, which a Kafka data directory does not have. */
 const INTERNAL_PREFIX = '__millrace_'
 const METADATA_DIRECTORY = `${INTERNAL_PREFIX}metadata-0`
@@ -23,12 +30,21 @@ const METADATA_DIRECTORY = `${INTERNAL_PREFIX}metadata-0`
 const FIXARRAY = 0x90
 
 /**
- * Checks a data directory's format version without writing to disk. Call it before locking or recovering the
- * directory. Accepts a missing or empty directory, and a Kafka data directory.
+ * Checks a data directory's format version and feature level without writing to disk. Call it before locking or
+ * recovering the directory, because recovery would treat a newer format as corruption. Accepts a missing or empty directory, and a Kafka data directory.
  * @throws StorageError `unsupported-format`
  */
 export async function checkDirectoryFormat(fileSystem: FileSystem, path: string): Promise<void> {
   if ((await fileSystem.stat(path))?.isDirectory !== true) return
+  const level = await readFeatureLevel(fileSystem, path)
+  if (level > RELEASE_LEVEL_MAX) {
+    const advice = 'run the release that last used this data directory, or a newer one. No data was changed'
+    throw new StorageError(
+      'unsupported-format',
+      path,
+      unsupportedLevelMessage('the data directory', level, advice),
+    )
+  }
   const version = (await readFormatFile(fileSystem, path)) ?? (await inferVersion(fileSystem, path))
   if (version === null || version === FORMAT_VERSION) return
   const advice =
@@ -49,7 +65,17 @@ export async function ensureFormatFile(fileSystem: FileSystem, path: string): Pr
     await replaceFileAtomically(fileSystem, path, FORMAT_FILE_NAME, encodeFormatFile(FORMAT_VERSION))
 }
 
-/** Returns the contents of the `format-version` file. */
+/** Returns the feature level that a data directory has stored, or 1 if its file is missing or corrupt. */
+export async function readFeatureLevel(fileSystem: FileSystem, path: string): Promise<number> {
+  return (await readFormatFile(fileSystem, path, LEVEL_FILE_NAME)) ?? 1
+}
+
+/** Durably stores a data directory's feature level. Releases without that level then reject the directory. */
+export function writeFeatureLevel(fileSystem: FileSystem, path: string, level: number): Promise<void> {
+  return replaceFileAtomically(fileSystem, path, LEVEL_FILE_NAME, encodeFormatFile(level))
+}
+
+/** Returns the contents of the `format-version` or `feature-level` file. */
 export function encodeFormatFile(version: number): Buffer {
   const digits = Buffer.from(String(version))
   return Buffer.from(`${digits} ${crc32c(digits, 0, digits.length).toString(16).padStart(8, '0')}\n`)
@@ -68,8 +94,12 @@ export function metadataFormatVersion(batches: Buffer): number | null {
   return null
 }
 
-async function readFormatFile(fileSystem: FileSystem, path: string): Promise<number | null> {
-  const bytes = await readOrEmpty(fileSystem, `${path}/${FORMAT_FILE_NAME}`)
+async function readFormatFile(
+  fileSystem: FileSystem,
+  path: string,
+  name = FORMAT_FILE_NAME,
+): Promise<number | null> {
+  const bytes = await readOrEmpty(fileSystem, `${path}/${name}`)
   const version = Number.parseInt(bytes.toString('latin1'), 10)
   return bytes.equals(encodeFormatFile(version)) ? version : null
 }

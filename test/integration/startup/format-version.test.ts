@@ -1,8 +1,8 @@
 import { pack } from 'msgpackr'
-import { expect, it } from 'vitest'
-import { manifestKey } from '../../../src/backup/repository/manifest.ts'
+import { expect, it, onTestFinished } from 'vitest'
+import { encodeManifest, manifestKey } from '../../../src/backup/repository/manifest.ts'
 import { PackWriter } from '../../../src/backup/repository/pack-file-writer.ts'
-import { FORMAT_VERSION } from '../../../src/base/format-version.ts'
+import { FORMAT_VERSION, RELEASE_LEVEL_MAX } from '../../../src/base/format-version.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
 import { encodeFormatFile } from '../../../src/storage/directory/directory-format.ts'
 import { writeFileAndSync } from '../../../src/storage/files/file-system.ts'
@@ -13,6 +13,7 @@ import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
 import { openDirectory } from '../../support/fixtures/storage.ts'
 
 const FORMAT_FILE = '/data/format-version'
+const NEXT_LEVEL = RELEASE_LEVEL_MAX + 1
 const METADATA = '/data/__millrace_metadata-0'
 const SEGMENT = `${METADATA}/00000000000000000000.log`
 
@@ -96,4 +97,49 @@ it('rejects a version 3 directory without changes', async () => {
   const disk = await stoppedBrokerDisk()
   await writeFileAndSync(disk, FORMAT_FILE, encodeFormatFile(3))
   await expectRejected(disk, /has format version 3, .*empty --data directory/)
+})
+
+it('rejects, without changes, a directory in which a newer release has stored its feature level', async () => {
+  const disk = await stoppedBrokerDisk()
+  const directory = await openDirectory(disk)
+  await directory.raiseFeatureLevel(NEXT_LEVEL)
+  await directory.raiseFeatureLevel(1)
+  expect(directory.featureLevel).toBe(NEXT_LEVEL)
+  await expectRejected(disk.crash(), new RegExp(`is at feature level ${NEXT_LEVEL}, .*No data was changed`))
+})
+
+it('does not back up a cluster at a newer feature level', async () => {
+  const broker = await MemoryBroker.start({})
+  onTestFinished(() => broker.stop())
+  const backups = new MemoryBackups()
+  const backup = backups.takeFrom(broker, (source) => {
+    const takeSnapshot = source.takeSnapshot.bind(source)
+    source.takeSnapshot = async (isPartial) => ({
+      ...(await takeSnapshot(isPartial)),
+      featureLevel: NEXT_LEVEL,
+    })
+  })
+  await expect(backup).rejects.toThrow(`the cluster is at feature level ${NEXT_LEVEL}`)
+  expect(await listObjects(backups.store, 'packs/')).toEqual([])
+})
+
+it('restores its own backup from a repository that has one of a newer feature level, and changes nothing there', async () => {
+  const broker = await MemoryBroker.start({})
+  onTestFinished(() => broker.stop())
+  const backups = new MemoryBackups()
+  const { store, repository } = backups
+  const own = await backups.takeFrom(broker)
+  expect(own.featureLevel).toBe(RELEASE_LEVEL_MAX)
+  const newer = { ...own, sequence: 2, featureLevel: NEXT_LEVEL, addedLater: true }
+  await store.put(manifestKey(2), encodeManifest(newer))
+
+  const headers = await repository.listHeaders()
+  expect(headers.map(({ featureLevel }) => featureLevel)).toEqual([RELEASE_LEVEL_MAX, NEXT_LEVEL])
+  await backups.restore((await repository.read(headers.slice(0, 1)))[0])
+
+  const error = { kind: 'rejected', message: expect.stringContaining(`is at feature level ${NEXT_LEVEL}`) }
+  await expect(backups.restore()).rejects.toMatchObject(error)
+  await expect(backups.takeFrom(broker)).rejects.toMatchObject(error)
+  await expect(repository.delete(headers.slice(0, 1), () => true)).rejects.toMatchObject(error)
+  expect(await repository.listHeaders()).toEqual(headers)
 })

@@ -71,6 +71,7 @@ export class MachinePartition {
 
 /** One leader's view of a state machine partition. */
 export class LeaderLog implements MachineLog {
+  featureLevel = 1
   readonly leaderEpoch = 0
   isLowOnSpace = false
   readonly batches: Buffer[]

@@ -198,6 +198,7 @@ export class SimulatedLeader {
     return {
       wallMs: this.process.wallMs(),
       monotonicMs: this.process.monotonicMs(),
+      featureLevel: 1,
       uniqueId: () => String(this.#random.next()),
       random: this.#random.next,
       routeOf: (topic, record) => this.#routeOf(topic, record),

@@ -69,6 +69,7 @@ export class DirectorySource implements ClusterSource {
       pauseMs: 0,
       isFenced: false,
       partitions,
+      featureLevel: 1,
       archiveDeleteDelayMs: null,
       skippedPartitions: leftOut,
     }

@@ -140,6 +140,7 @@ export class FakeKeyspaceCluster {
     return {
       wallMs: environment.wallMs() + this.wallStepMs,
       monotonicMs: environment.monotonicMs(),
+      featureLevel: 1,
       uniqueId: () => environment.randomBytes(16).toString('base64url'),
       random: () => environment.random(),
       denialOf,

@@ -5,6 +5,7 @@ import type { Rejection } from '../../../src/state-machine/state-machine.ts'
 
 /** An in-memory state machine log whose commits the test controls. */
 export class MemoryMachineLog implements MachineLog {
+  featureLevel = 1
   readonly batches: Buffer[] = []
   readonly leaderEpoch = 0
   isLowOnSpace = false

@@ -12,6 +12,7 @@ export function fakeServiceContext(wallMs = 0, target: PartitionId | null = null
   return {
     wallMs,
     monotonicMs: 0,
+    featureLevel: 1,
     uniqueId: () => 'unique',
     random: () => 0,
     principal: null,

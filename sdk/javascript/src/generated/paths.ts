@@ -411,6 +411,8 @@ export type Snapshot = {
   "cluster_id": string
   /** When the backup snapshot was created, in milliseconds since the Unix epoch. */
   "created_at_ms": number
+  /** The cluster's finalized level of `millrace.version`, which selects the formats of the backup. */
+  "feature_level": number
   /** The longest time that a broker paused write acknowledgements to create the backup snapshot, in milliseconds. */
   "pause_ms": number
   /** Whether the cluster was fenced, so that the backup snapshot has every write that was ever acknowledged. */

@@ -7,7 +7,13 @@ it('expires a transactional id by the expiry time, not by the wall clock', async
   const fixture = await TransactionFixture.start()
   await fixture.init()
   const [record] = fixture.machine.records.values()
-  const context = { wallMs: record!.updatedMs + 2 ** 40, monotonicMs: 0, uniqueId: () => '', random: () => 0 }
+  const context = {
+    wallMs: record!.updatedMs + 2 ** 40,
+    monotonicMs: 0,
+    featureLevel: 1,
+    uniqueId: () => '',
+    random: () => 0,
+  }
   const expiredAt = (ms: number) =>
     fixture.machine.decide({ kind: 'expirations-due' }, -1, { ...context, expiryMs: () => ms }).events.length
   expect([expiredAt(record!.updatedMs), expiredAt(context.wallMs)]).toEqual([0, 1])
@@ -23,7 +29,7 @@ describe('transaction timeout', () => {
     const [record] = fixture.machine.records.values()
     const machine = new TransactionMachine(TRANSACTION_CONFIG_DEFAULTS)
     const isAborted = (wallMs: number, monotonicMs: number): boolean => {
-      const context = { wallMs, monotonicMs, uniqueId: () => '', random: () => 0 }
+      const context = { wallMs, monotonicMs, featureLevel: 1, uniqueId: () => '', random: () => 0 }
       return machine.decide({ kind: 'timeouts-due' }, -1, context).events.length > 0
     }
     if (!isLoaded) isAborted(STARTED_MS, 0)

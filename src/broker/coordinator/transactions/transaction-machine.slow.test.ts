@@ -529,7 +529,13 @@ it('processes many transaction timeouts and ID expirations in bounded steps', as
   const { producerId } = await fixture.init()
   const [record] = fixture.machine.records.values()
   const machine = new TransactionMachine(TRANSACTION_CONFIG_DEFAULTS)
-  const now = { wallMs: record!.updatedMs + 2 ** 40, monotonicMs: 0, uniqueId: () => '', random: () => 0 }
+  const now = {
+    wallMs: record!.updatedMs + 2 ** 40,
+    monotonicMs: 0,
+    featureLevel: 1,
+    uniqueId: () => '',
+    random: () => 0,
+  }
   const cases = [
     { state: 'Ongoing', kind: 'timeouts-due' },
     { state: 'Empty', kind: 'expirations-due' },

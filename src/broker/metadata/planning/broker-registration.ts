@@ -1,5 +1,6 @@
+import { RELEASE_LEVEL_MAX } from '../../../base/format-version.ts'
 import type { BrokerImage } from '../broker-image.ts'
-import { RELEASE_FEATURE, RELEASE_LEVEL_MAX, validateFeatureRanges } from '../features.ts'
+import { RELEASE_FEATURE, validateFeatureRanges } from '../features.ts'
 import { type CommandOf, type ItemRejection, reject } from '../metadata-command.ts'
 import type { MetadataEvent } from '../metadata-event.ts'
 import type { MetadataState } from '../metadata-image.ts'

@@ -100,7 +100,10 @@ export interface Job {
   readonly hash: DeduplicationHash | null
 }
 
-/** The position of each field in a row. Fields are big-endian, so that rows sort by number. */
+/**
+ * The position of each field in a row. Fields are big-endian, so that rows sort by number. Append a new field, raise
+ * `ROW_BYTES`, and let 0 mean "not set": `jobCodec` then still reads the shorter rows of older releases.
+ */
 const AT = {
   number: 0,
   tag: 6,

@@ -15,6 +15,7 @@ export function readEmptyKeyspace(
   const context = {
     wallMs: calendarMs(environment),
     monotonicMs: 0,
+    featureLevel: 1,
     uniqueId: () => 'A'.repeat(22),
     random: () => 0,
     denialOf: UNRESTRICTED_ACCESS.denialOf,

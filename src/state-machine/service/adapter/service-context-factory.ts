@@ -65,7 +65,15 @@ export class ServiceContextFactory {
   }
 
   create(
-    { wallMs, leadMs = 0, expiryMs = () => wallMs, monotonicMs, uniqueId, random }: DecisionContext,
+    {
+      wallMs,
+      leadMs = 0,
+      expiryMs = () => wallMs,
+      monotonicMs,
+      featureLevel,
+      uniqueId,
+      random,
+    }: DecisionContext,
     principal: string | null = null,
   ): ServiceContext {
     const { access, storesReply, routeOf, quotas, values } = this.#options
@@ -74,6 +82,7 @@ export class ServiceContextFactory {
       leadMs,
       expiryMs,
       monotonicMs,
+      featureLevel,
       uniqueId,
       random,
       principal,

@@ -1,5 +1,6 @@
-import { readFileSync } from 'node:fs'
-import { RELEASE_FEATURE, RELEASE_LEVEL_MAX } from '../../../../src/broker/metadata/features.ts'
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { RELEASE_FEATURE } from '../../../../src/broker/metadata/features.ts'
 import { defaultUpdateFeaturesRequest } from '../../../../src/protocol/generated/index.ts'
 import { BrokerCluster, logFileIn } from '../../../support/brokers/broker-cluster.ts'
 import { openCluster } from '../../../support/clients/connect-kafka-client.ts'
@@ -15,6 +16,8 @@ import { ProduceGaps } from '../failover-time.ts'
 import { toAnyBroker } from '../http-request.ts'
 import type { Violation } from '../violations.ts'
 import { webhookSettings } from '../webhooks/workload.ts'
+import { FormatProbes } from './format-probes.ts'
+import { NEXT_LEVEL } from './simulated-next-release.ts'
 
 /** The options of a rolling restart or upgrade. Data and logs are stored in `directory`. */
 export interface RollingPlan {
@@ -42,6 +45,7 @@ const ALL_PARTITIONS = Array.from({ length: PARTITIONS }, (_, partition) => part
 const BASELINE_MS = 3000
 /** How long to wait for a broker to become ready, allowing for an overloaded host. */
 const READY_MS = 180_000
+const POLL_MS = 50
 const LOCALHOST = '127.0.0.1'
 /** Slows the clients of the services, so that two cores suffice for all of them. */
 const SERVICE_PAUSE_MS = 200
@@ -70,29 +74,38 @@ export function runRollingRestarts(plan: RollingPlan): Promise<RollingReport> {
 export function runRollingUpgrade(plan: RollingPlan, next: string): Promise<RollingReport> {
   return underLoad(plan, async (run) => {
     const old = run.release
+    const probes = run.createProbes(old, next)
+    const probe = async (): Promise<void> => {
+      await probes.write()
+      await probes.check()
+    }
+    const rollTo = async (release: string, label: string): Promise<void> => {
+      run.release = release
+      await run.restartAll(label, probe)
+      await probes.backUp(release)
+    }
     await run.measureBaseline()
-    run.release = next
-    await run.restartAll('upgrade')
-    run.release = old
-    await run.restartAll('rollback')
-    run.release = next
-    await run.restartAll('second upgrade')
-    await run.finalise(RELEASE_LEVEL_MAX + 1)
-    await run.restartAll('restart at the finalised level')
+    await probe()
+    await probes.backUp(old)
+    await rollTo(next, 'upgrade')
+    await rollTo(old, 'rollback')
+    await rollTo(next, 'second upgrade')
+    await run.finalise(NEXT_LEVEL)
+    probes.isFinalised = true
+    await probe()
+    await rollTo(next, 'restart at the finalised level')
+    await probes.checkFinalisedBackups()
+    plan.log('jobs, locks and backups have the new field only at the new level')
     await run.expectDowngradeRejected(old)
   })
 }
 
 /**
- * Upgrades a cluster under load to a mutant release. Resolves to the first violation or error, or null if
- * there is none.
+ * Runs `runRollingUpgrade` with a mutant release. Resolves to the first violation or error, or null if there is
+ * none.
  */
 export async function detectUpgradeBug(plan: RollingPlan, next: string): Promise<string | null> {
-  const scenario = async (run: RollingRun): Promise<void> => {
-    run.release = next
-    await run.restartAll('upgrade to a mutant release')
-  }
-  const finding = underLoad(plan, scenario).then(
+  const finding = runRollingUpgrade(plan, next).then(
     ({ violations: [first] }) => first && `${first.rule}: ${first.detail}`,
   )
   return (await finding.catch((error: unknown) => String(error))) ?? null
@@ -119,7 +132,7 @@ async function hostsOf({ brokers, services = [] }: RollingPlan): Promise<Host[]>
     host: LOCALHOST,
     port: ports[3 * index]!,
     peerPort: ports[3 * index + 1]!,
-    ...(services.length > 0 && { httpPort: ports[3 * index + 2]! }),
+    httpPort: ports[3 * index + 2]!,
     // The Redis clients expect one port on all hosts, so each broker gets a loopback address of its own.
     ...(services.includes('keyspace') && {
       host: `127.${ports[0]! >> 8}.${ports[0]! & 255}.${index + 1}`,
@@ -133,6 +146,9 @@ class RollingRun {
   /** The entry point used for the next broker start. */
   release: string
   readonly #plan: RollingPlan
+  /** The brokers' HTTP addresses, without and with the login. */
+  readonly #httpAddresses: readonly string[]
+  readonly #logins: readonly string[]
   readonly #load: ClusterLoad
   readonly #timeline: FaultRecorder
   #services: ServiceWorkloads | null = null
@@ -143,6 +159,8 @@ class RollingRun {
   private constructor(plan: RollingPlan, hosts: readonly Host[]) {
     const { directory, python, brokers, services = [] } = plan
     this.#plan = plan
+    this.#httpAddresses = hosts.map(({ host, httpPort }) => `${host}:${httpPort}`)
+    this.#logins = this.#httpAddresses.map((address) => `${HTTP_LOGIN}@${address}`)
     this.release = plan.release ?? builtFile('bin/millrace.cjs')
     this.#timeline = new FaultRecorder(directory, brokers, null)
     this.cluster = new BrokerCluster({
@@ -150,7 +168,8 @@ class RollingRun {
       hosts,
       settings: {
         ...SETTINGS,
-        ...(services.length > 0 && { ...HTTP_SETTINGS, ...webhookSettings(LOCALHOST) }),
+        ...HTTP_SETTINGS,
+        ...webhookSettings(LOCALHOST),
       },
       // The checkers of the services read the leader changes from the debug log.
       ...(services.length > 0 && { logLevel: 'debug' }),
@@ -169,19 +188,18 @@ class RollingRun {
   }
 
   static async start(plan: RollingPlan): Promise<RollingRun> {
-    const hosts = await hostsOf(plan)
-    const run = new RollingRun(plan, hosts)
+    const run = new RollingRun(plan, await hostsOf(plan))
     await run.cluster.startAll()
-    await run.#startClients(hosts).catch(async (error: unknown) => {
+    await run.#startClients().catch(async (error: unknown) => {
       await run.abandon()
       throw error
     })
     return run
   }
 
-  async #startClients(hosts: readonly Host[]): Promise<void> {
+  async #startClients(): Promise<void> {
     const { directory, services = [] } = this.#plan
-    const http = hosts.map(({ host, httpPort }) => `${HTTP_LOGIN}@${host}:${httpPort}`)
+    const http = this.#logins
     this.#services = await ServiceWorkloads.start(services, {
       directory,
       http,
@@ -193,6 +211,17 @@ class RollingRun {
       steadyPauseMs: SERVICE_PAUSE_MS,
     })
     await this.#load.start()
+  }
+
+  createProbes(old: string, next: string): FormatProbes {
+    return new FormatProbes({
+      directory: this.#plan.directory,
+      send: toAnyBroker(this.#logins),
+      bootstrap: this.cluster.bootstrap,
+      url: `http://${this.#httpAddresses[0]}`,
+      old,
+      next,
+    })
   }
 
   async abandon(): Promise<void> {
@@ -221,13 +250,14 @@ class RollingRun {
   /**
    * Restarts each broker gracefully and waits for all replicas to be in sync, as the operator docs advise.
    */
-  async restartAll(label: string): Promise<void> {
+  async restartAll(label: string, afterEach = async () => {}): Promise<void> {
     const { gaps } = this.#load
     const longest: string[] = []
     for (const id of this.cluster.ids) {
       gaps.watch(ALL_PARTITIONS)
       await this.#restart(id)
       longest.push(Math.max(...gaps.settle(performance.now()).values()).toFixed(0))
+      await afterEach()
     }
     await this.#load.checkCommits()
     const { acknowledged } = this.#load
@@ -245,6 +275,7 @@ class RollingRun {
     this.baselineGapsMs.push(...gaps.settle(performance.now()).values())
   }
 
+  /** Finalises a level, and waits until each broker has stored it in its data directory. */
   async finalise(level: number): Promise<void> {
     const client = await openCluster(this.cluster.bootstrap)
     try {
@@ -257,6 +288,9 @@ class RollingRun {
       })
       if (response.errorCode !== 0)
         throw new Error(`failed to finalise level ${level}: ${response.errorMessage}`)
+      const files = this.cluster.ids.map((id) => join(this.cluster.dataDirectoryOf(id), 'feature-level'))
+      for (const deadlineMs = performance.now() + READY_MS; !files.every(existsSync); await sleep(POLL_MS))
+        if (performance.now() > deadlineMs) throw new Error(`a broker has not stored level ${level}`)
       this.#plan.log(`level ${level} is finalised`)
     } finally {
       client.close()
@@ -282,9 +316,9 @@ class RollingRun {
       this.release = current
     })
     this.#plan.log(
-      `broker ${id} with the previous release: ${outcome.match(/the (?:cluster has|metadata log contains) [^"\n]*/)?.[0] ?? outcome}`,
+      `broker ${id} with the previous release: ${outcome.match(/the data directory is [^"\n]*/)?.[0] ?? outcome}`,
     )
-    if (!/: run the release that last used this data directory/.test(outcome))
+    if (!/: run the release that last used this data directory.*No data was changed/.test(outcome))
       this.#violations.push({ rule: 'old-release-accepted', detail: outcome })
   }
 
