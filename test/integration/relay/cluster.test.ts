@@ -4,7 +4,6 @@ import { startWithFollower } from '../../support/brokers/lagging-metadata.ts'
 import type { Member } from '../../support/brokers/memory-cluster.ts'
 import { brokerFilesWithMarker, requestErasure, untilErased } from '../../support/fixtures/erasure.ts'
 import { startServiceCluster } from '../../support/fixtures/service-erasure.ts'
-import { sized } from '../../support/runtime/test-size.ts'
 import { delayRecords, type Row, row } from './rows.ts'
 
 const BATCHES = 'outboxes/outbox-a/batches'
@@ -48,7 +47,7 @@ it('applies rows once and in order, despite copies of each request on all broker
   const numbers: number[] = []
   const requests: ReturnType<typeof request>[] = []
   const sendAll = () => Promise.all(requests.flatMap((send) => fixture.running.map(send)))
-  for (const [round, service] of sized(['relay'], ['relay', 'jobs', 'counters']).entries()) {
+  for (const [round, service] of ['relay', 'jobs', 'counters'].entries()) {
     for (let count = 0; count < 3; count++) {
       const number = numbers.push(numbers.length + 1)
       table.push(

@@ -43,5 +43,5 @@ harnessTests(
   `cluster --runs ${sized(1, 2)}`,
   'cluster --brokers 3 --hosts none --workloads consumer-group,share-group,dead-letters',
   'cluster --tiered --brokers 3 --hosts none --workloads transactions,topics --episode none --minutes 0.5 --faults 10',
-  ...sized([], ['cluster --brokers 3 --hosts jobs --workloads none']),
+  'cluster --brokers 3 --hosts jobs --workloads none',
 )

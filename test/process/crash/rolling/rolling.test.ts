@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest'
+import { harnessTests } from '../../../harness/harness-tests.ts'
 import { fetchConfluentPython } from '../../../support/clients/client-generator.ts'
 import { testDirectory } from '../../../support/runtime/test-directory.ts'
 import { runRollingRestarts } from './restart-and-upgrade-runner.ts'
@@ -21,3 +22,5 @@ it('loses and duplicates no records during a rolling restart', async () => {
   expect(acknowledged).toBeGreaterThan(0)
   expect(consumed).toBeGreaterThanOrEqual(acknowledged)
 })
+
+harnessTests('crash --workload releases')
