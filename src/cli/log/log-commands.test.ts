@@ -589,6 +589,34 @@ describe('log repair --accept-loss', () => {
     },
   )
 
+  it('prints one JSON line for each lost range', async () => {
+    const fileSystem = await createDataDirectory('closed')
+    await fileSystem.unlink(LOG)
+    const { lines } = await capture((io) =>
+      logRepair({ io, json: true, fileSystem }, '/data', { acceptLoss: true }),
+    )
+    expect(lines.map((line) => JSON.parse(line))).toEqual([
+      { action: 'accept-loss', topic: 't', partition: 0, first_offset: 0, last_offset: 7, done: false },
+    ])
+  })
+
+  it('must precede unsafe recovery of a log with missing records', async () => {
+    const fileSystem = await createDataDirectory('closed')
+    await fileSystem.unlink(LOG)
+    const recover = (options: { acceptLoss?: boolean; yes?: boolean }) =>
+      capture((io) =>
+        logRepair({ io, json: false, fileSystem }, '/data', { removeOtherReplicas: true, ...options }),
+      )
+    await expect(recover({ yes: true })).rejects.toThrow("run 'millrace log repair --accept-loss' first")
+    expect(await recover({ acceptLoss: true })).toMatchObject({
+      exitCode: 1,
+      lines: ['would discard: records 0 to 7 of t [0]'],
+    })
+    const { exitCode, notes } = await recover({ acceptLoss: true, yes: true })
+    expect(notes).toContainEqual(expect.stringContaining('no voting replicas on other brokers'))
+    expect(exitCode).toBe(0)
+  })
+
   it.each(['corrupt batch', 'missing directory'])(
     'skips terms, so that no ID repeats: %s',
     async (damage) => {

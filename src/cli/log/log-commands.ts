@@ -1,5 +1,6 @@
 import { existsSync, realpathSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
+import { sumBy } from '../../base/collections.ts'
 import { tryOrNull } from '../../base/errors.ts'
 import { METADATA_TOPIC } from '../../broker/metadata/internal-topics.ts'
 import { loadCompression } from '../../protocol/compression.ts'
@@ -31,7 +32,7 @@ import type { CliCommand } from '../common/command-runner.ts'
 import { type DataKeyOptions, fileSystemForInspection, withDataKeyOptions } from '../common/data-key.ts'
 import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
 import type { Io } from '../common/io/io.ts'
-import { formatJson, toSnakeCase } from '../common/io/json-output.ts'
+import { formatJson, type SnakeCaseOnly, toSnakeCase } from '../common/io/json-output.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { parseCount, parseOffset } from '../common/option-parsers.ts'
 import { isProcessDirectory, listBrokerDirectories } from '../start/supervisor/process-directories.ts'
@@ -96,59 +97,109 @@ interface RepairOptions {
  * repairs need their own options. Without `yes`, it changes nothing.
  */
 export async function logRepair(context: LogContext, path: string, options: RepairOptions): Promise<number> {
+  return withDirectoryLock(context.fileSystem, path, options.yes === true, (target) =>
+    repairTarget(context, path, target, options),
+  )
+}
+
+/** Runs the crash recovery, the lossy repairs and then the lossless ones. The caller must hold the directory's lock. */
+async function repairTarget(
+  context: LogContext,
+  path: string,
+  target: InspectionTarget,
+  options: RepairOptions,
+): Promise<number> {
   const { io, json, fileSystem: disk } = context
   const shouldApply = options.yes === true
+  let start = await predict(context, target)
+  // Without its journal, a repair cannot distinguish acknowledged records from obsolete ones.
+  if (start?.refusal?.kind === 'corrupt' && isJournalPath(start.refusal.path)) {
+    if (options.acceptLoss === true || options.removeOtherReplicas === true) throw start.refusal
+    await printReport(io, json, await inspect(io, path, await recoverFiles(disk, target), start, false))
+    return EXIT_FAILED
+  }
+  const files = await recoverForRepair(context, target, options)
+  const lossyCount = await applyLossyRepairs(context, path, files, options)
+  if (lossyCount > 0 && !shouldApply) {
+    // The remaining repairs depend on the result, and change only derived files.
+    await applyRepairs(context, [], files, false)
+    return EXIT_FAILED
+  }
+  if (lossyCount > 0) start = await predict(context, target)
+  const before = await inspect(io, path, files, start, false)
+  if (!json) await printReport(io, json, before)
+  const repairCount = await applyRepairs(context, before.findings, files, shouldApply)
+  const damagedCount = before.findings.filter(({ kind }) => kind === 'damaged').length
+  if (damagedCount > 0) await explainDamage(context, path, damagedCount)
+  if (repairCount === 0) {
+    if (damagedCount > 0) return EXIT_FAILED
+    if (lossyCount === 0) io.log('nothing to repair in the log files')
+    return EXIT_OK
+  }
+  if (!shouldApply) {
+    io.log('dry run: pass --yes to apply these repairs to the log files')
+    return EXIT_FAILED
+  }
+  start = await predict(context, target)
+  return exitCodeForReport(await inspect(io, path, await recoverFiles(disk, target), start, false))
+}
+
+/** Runs the crash recovery, in memory unless `options.yes` is set, and logs if it has replayed a write-ahead log. */
+async function recoverForRepair(
+  { io, fileSystem }: LogContext,
+  target: InspectionTarget,
+  options: RepairOptions,
+): Promise<RecoveredFiles> {
+  const shouldApply = options.yes === true
   const acceptsLoss = options.acceptLoss === true
-  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
-  return withDirectoryLock(disk, path, shouldApply, async (target) => {
-    let start = await predict(context, target)
-    // Without its journal, a repair cannot distinguish acknowledged records from obsolete ones.
-    if (start?.refusal?.kind === 'corrupt' && isJournalPath(start.refusal.path)) {
-      if (acceptsLoss || options.removeOtherReplicas === true) throw start.refusal
-      await printReport(io, json, await inspect(io, path, await recoverFiles(disk, target), start, false))
-      return EXIT_FAILED
-    }
-    const hasWal = target.directory !== null && (await listWalFiles(disk, target.directory)).length > 0
-    const files = await recoverFiles(disk, target, { shouldApply, acceptsLoss }).catch(explainFullDisk)
-    const replayed = `replayed the write-ahead log${target.isDataDirectory ? '' : ' for this partition only'}`
-    if (hasWal) io.log(shouldApply ? replayed : `${REPLAYED_IN_MEMORY} (--yes replays it on disk)`)
-    const recovered = { ...context, fileSystem: files.fileSystem }
-    let count = acceptsLoss ? await acceptLosses(recovered, path, files.losses, shouldApply) : 0
-    if (options.removeOtherReplicas === true && (shouldApply || count === 0))
-      count += await removeOtherReplicas(recovered, path, options)
-    if (count > 0 && !shouldApply) {
-      // The remaining repairs depend on the result, and change only derived files.
-      await applyRepairs(context, [], files, false)
-      return EXIT_FAILED
-    }
-    if (count > 0) start = await predict(context, target)
-    const before = await inspect(io, path, files, start, false)
-    if (!json) await printReport(io, json, before)
-    const repairCount = await applyRepairs(context, before.findings, files, shouldApply)
-    const damaged = before.findings.filter(({ kind }) => kind === 'damaged').length
-    if (damaged > 0) {
-      const isReplicated = await hasRemoteReplicas(disk, path)
-      io.log(
-        `cannot repair ${formatCount(damaged, 'damaged location')} without losing data: ${isReplicated ? 'start the broker, which copies what it finds damaged from another replica. Only if no replica has the records, ' : ''}restore the files from a backup, or discard the damaged records with --accept-loss`,
-      )
-      if (isReplicated) io.log(RESTORE_FROM_REPLICA_HINT)
-    }
-    if (repairCount === 0) {
-      if (damaged === 0 && count === 0) io.log('nothing to repair in the log files')
-      return damaged > 0 ? EXIT_FAILED : EXIT_OK
-    }
-    if (!shouldApply) {
-      io.log('dry run: pass --yes to apply these repairs to the log files')
-      return EXIT_FAILED
-    }
-    start = await predict(context, target)
-    return exitCodeForReport(await inspect(io, path, await recoverFiles(disk, target), start, false))
-  })
+  const hasWal = target.directory !== null && (await listWalFiles(fileSystem, target.directory)).length > 0
+  const files = await recoverFiles(fileSystem, target, { shouldApply, acceptsLoss }).catch(explainFullDisk)
+  const replayed = `replayed the write-ahead log${target.isDataDirectory ? '' : ' for this partition only'}`
+  if (hasWal) io.log(shouldApply ? replayed : `${REPLAYED_IN_MEMORY} (--yes replays it on disk)`)
+  return files
+}
+
+/** Prints the lossy repairs that `options` allow, and applies them if `options.yes` is set. Returns 0 if there are none. */
+async function applyLossyRepairs(
+  context: LogContext,
+  path: string,
+  files: RecoveredFiles,
+  options: RepairOptions,
+): Promise<number> {
+  const shouldApply = options.yes === true
+  const recovered = { ...context, fileSystem: files.fileSystem }
+  let count = options.acceptLoss === true ? await acceptLosses(recovered, path, files.losses, shouldApply) : 0
+  // Unsafe recovery rejects logs with missing records, which a dry run has not discarded.
+  if (options.removeOtherReplicas === true && (shouldApply || count === 0))
+    count += await removeOtherReplicas(recovered, path, options)
+  return count
+}
+
+/** Logs the operator's choices for damage that no lossless repair can fix. */
+async function explainDamage(
+  { io, fileSystem }: LogContext,
+  path: string,
+  damagedCount: number,
+): Promise<void> {
+  const isReplicated = await hasRemoteReplicas(fileSystem, path)
+  io.log(
+    `cannot repair ${formatCount(damagedCount, 'damaged location')} without losing data: ${isReplicated ? 'start the broker, which copies what it finds damaged from another replica. Only if no replica has the records, ' : ''}restore the files from a backup, or discard the damaged records with --accept-loss`,
+  )
+  if (isReplicated) io.log(RESTORE_FROM_REPLICA_HINT)
+}
+
+/** Prints one line about a repair: `fields` with `--json`, and otherwise `text`. */
+async function printAction<Fields>(
+  { io, json }: LogContext,
+  fields: Fields & SnakeCaseOnly<Fields>,
+  text: string,
+): Promise<void> {
+  await io.out(`${json ? formatJson<Fields>(fields) : text}\n`)
 }
 
 /** Prints the lossless repairs, and applies those that the recovery has not. Returns their number. */
 async function applyRepairs(
-  { io, json }: LogContext,
+  context: LogContext,
   findings: readonly Finding[],
   files: RecoveredFiles,
   done: boolean,
@@ -158,8 +209,8 @@ async function applyRepairs(
   for (const repair of repairs) {
     if (done && !recovered.has(repair)) await applyRepair(files.fileSystem, repair)
     const { action, path: file } = repair
-    if (json) await io.out(`${formatJson({ action, file, saved_to: savedDataPath(repair), done })}\n`)
-    else await io.out(`${done ? 'done:' : 'would'} ${formatRepair(repair)}\n`)
+    const fields = { action, file, saved_to: savedDataPath(repair), done }
+    await printAction(context, fields, `${done ? 'done:' : 'would'} ${formatRepair(repair)}`)
   }
   return repairs.length
 }
@@ -188,50 +239,53 @@ const RESTORE_FROM_REPLICA_HINT =
  * Prints what the recovery has given up of the write-ahead log, and the offsets of damaged or missing records, which it
  * discards if `shouldApply` is true. Returns 0 if nothing is lost.
  */
-// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 async function acceptLosses(
   context: LogContext,
   path: string,
   walLosses: readonly WalLoss[],
   shouldApply: boolean,
 ): Promise<number> {
-  const { io, json, fileSystem } = context
-  for (const { path: file, position = null, description } of walLosses) {
-    const fields = { action: 'accept-wal-loss', file, position, description, done: shouldApply }
-    const location = position === null ? file : `${file} at byte ${position}`
-    const text = `${shouldApply ? 'gave up' : 'would give up'}: ${description} (${location})`
-    await io.out(`${json ? formatJson(fields) : text}\n`)
+  const { io, fileSystem } = context
+  for (const loss of walLosses) await reportWalLoss(context, loss, shouldApply)
+  const logs = await planLossyRepairs(fileSystem, path)
+  for (const log of logs) {
+    if (shouldApply) await log.accept()
+    await reportLostRecords(context, log, shouldApply)
   }
-  let count = 0
-  let hasOtherReplicas = false
-  let missingCount = 0
-  for (const loss of await planLossyRepairs(fileSystem, path)) {
-    hasOtherReplicas ||= loss.lostRanges.length > 0 && otherVotersOf(loss.group).length > 0
-    if (shouldApply) await loss.accept()
-    if (loss.isMissing) {
-      missingCount++
-      io.log(
-        `${shouldApply ? 'recreated' : 'would recreate'} the missing directory of ${loss.topic} [${loss.partition}], without its records`,
-      )
-    }
-    for (const { from, to } of loss.lostRanges) {
-      count += to - from
-      const { topic, partition } = loss
-      const fields = { action: 'accept-loss', topic, partition, first_offset: from, last_offset: to - 1 }
-      if (json) await io.out(`${formatJson({ ...fields, done: shouldApply })}\n`)
-      else {
-        const range = to - from === 1 ? `record ${from}` : `records ${from} to ${to - 1}`
-        await io.out(`${shouldApply ? 'discarded' : 'would discard'}: ${range} of ${topic} [${partition}]\n`)
-      }
-    }
-    for (const part of loss.resolvedTransactions)
-      await reportTransaction(context, loss, part, part.outcome, shouldApply)
-  }
-  const total = count + missingCount + walLosses.length
+  const incomplete = logs.filter(({ lostRanges }) => lostRanges.length > 0)
+  const offsetCount = sumBy(
+    incomplete.flatMap(({ lostRanges }) => lostRanges),
+    ({ from, to }) => to - from,
+  )
+  const total = offsetCount + logs.filter(({ isMissing }) => isMissing).length + walLosses.length
   if (total === 0) io.log('found no records to discard, so --accept-loss has no effect')
-  else if (!shouldApply) io.log(describeLossyDryRun(count, walLosses.length > 0))
-  if (hasOtherReplicas && !shouldApply) io.log(RESTORE_FROM_REPLICA_HINT)
+  else if (!shouldApply) io.log(describeLossyDryRun(offsetCount, walLosses.length > 0))
+  if (!shouldApply && incomplete.some(({ group }) => otherVotersOf(group).length > 0))
+    io.log(RESTORE_FROM_REPLICA_HINT)
   return total
+}
+
+async function reportWalLoss(context: LogContext, loss: WalLoss, done: boolean): Promise<void> {
+  const { path: file, position = null, description } = loss
+  const fields = { action: 'accept-wal-loss', file, position, description, done }
+  const location = position === null ? file : `${file} at byte ${position}`
+  await printAction(context, fields, `${done ? 'gave up' : 'would give up'}: ${description} (${location})`)
+}
+
+/** Prints what `--accept-loss` changes in one log: its directory, its lost offsets and its transactions. */
+async function reportLostRecords(context: LogContext, log: LocalReplica, done: boolean): Promise<void> {
+  const { topic, partition } = log
+  if (log.isMissing)
+    context.io.log(
+      `${done ? 'recreated' : 'would recreate'} the missing directory of ${topic} [${partition}], without its records`,
+    )
+  for (const { from, to } of log.lostRanges) {
+    const fields = { action: 'accept-loss', topic, partition, first_offset: from, last_offset: to - 1, done }
+    const range = to - from === 1 ? `record ${from}` : `records ${from} to ${to - 1}`
+    const text = `${done ? 'discarded' : 'would discard'}: ${range} of ${topic} [${partition}]`
+    await printAction(context, fields, text)
+  }
+  for (const part of log.resolvedTransactions) await reportTransaction(context, log, part, part.outcome, done)
 }
 
 function describeLossyDryRun(offsetCount: number, hasWalLoss: boolean): string {
@@ -249,13 +303,12 @@ function describeLossyDryRun(offsetCount: number, hasWalLoss: boolean): string {
  * Prints the partitions that unsafe recovery would reduce to their local replica, and recovers them if
  * `options.yes` is set. Returns the number of partitions.
  */
-// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 async function removeOtherReplicas(
   context: LogContext,
   path: string,
   options: RepairOptions,
 ): Promise<number> {
-  const { io, json, fileSystem } = context
+  const { io, fileSystem } = context
   const shouldApply = options.yes === true
   const logs = await planLossyRepairs(fileSystem, path)
   if (logs.some(({ lostRanges }) => lostRanges.length > 0))
@@ -270,43 +323,46 @@ async function removeOtherReplicas(
     (log) => otherVotersOf(log.group).length > 0 || (isExplicitPartition && isUninitialized(log)),
   )
   const replicas = isExplicitPartition ? replicated : selectReplicasToRecover(io, replicated, options.lost)
-  if (shouldApply && replicas.length > 0) await applyUnsafeRecovery(context, replicas)
-  const allRemovedBrokers = new Set<number>()
-  for (const replica of replicas) {
-    const { topic, partition, group, endOffset } = replica
-    const removedBrokers = otherReplicaBrokers(group)
-    for (const node of removedBrokers) allRemovedBrokers.add(node)
-    const fields = {
-      action: 'remove-other-replicas',
-      topic,
-      partition,
-      endOffset,
-      removedBrokers,
-      done: shouldApply,
-    }
-    if (json) await io.out(`${formatJson(toSnakeCase(fields))}\n`)
-    else {
-      const removal =
-        removedBrokers.length === 0
-          ? 'as an empty log'
-          : `removing the ${removedBrokers.length === 1 ? 'replica on broker' : 'replicas on brokers'} ${removedBrokers.join(' and ')}`
-      const summary = `${topic} [${partition}] up to offset ${endOffset}, ${removal}`
-      await io.out(`${shouldApply ? 'recovered' : 'would recover'} from this replica: ${summary}\n`)
-    }
-    for (const part of replica.openTransactions)
-      await reportTransaction(context, replica, part, 'unknown', shouldApply)
-  }
-  if (replicas.length === 0)
+  if (replicas.length === 0) {
     io.log(
       replicated.length === 0
         ? 'nothing to recover: these partitions have no voting replicas on other brokers, so they cannot have lost quorum and need no unsafe recovery'
         : 'nothing to recover: no partition needs to be recovered from this broker, so unsafe recovery changed nothing',
     )
-  else
-    io.log(
-      `records stored only on ${allRemovedBrokers.size === 0 ? 'the lost replica' : `broker ${[...allRemovedBrokers].join(' and ')}`} ${shouldApply ? 'are' : 'would be'} lost, and you must never start a broker with that old data again${shouldApply ? '' : ". This was a dry run: pass --yes to proceed, but only for partitions that 'millrace cluster health' reports without a leader"}`,
-    )
+    return 0
+  }
+  if (shouldApply) await applyUnsafeRecovery(context, replicas)
+  for (const replica of replicas) await reportUnsafeRecovery(context, replica, shouldApply)
+  io.log(describeAbandonedRecords(replicas, shouldApply))
   return replicas.length
+}
+
+/** Prints which replicas of a partition unsafe recovery removes, and which open transactions it aborts. */
+async function reportUnsafeRecovery(
+  context: LogContext,
+  replica: LocalReplica,
+  done: boolean,
+): Promise<void> {
+  const { topic, partition, group, endOffset } = replica
+  const removedBrokers = otherReplicaBrokers(group)
+  const fields = { action: 'remove-other-replicas', topic, partition, endOffset, removedBrokers, done }
+  const removal =
+    removedBrokers.length === 0
+      ? 'as an empty log'
+      : `removing the ${removedBrokers.length === 1 ? 'replica on broker' : 'replicas on brokers'} ${removedBrokers.join(' and ')}`
+  const summary = `${topic} [${partition}] up to offset ${endOffset}, ${removal}`
+  const text = `${done ? 'recovered' : 'would recover'} from this replica: ${summary}`
+  await printAction(context, toSnakeCase(fields), text)
+  for (const part of replica.openTransactions)
+    await reportTransaction(context, replica, part, 'unknown', done)
+}
+
+function describeAbandonedRecords(replicas: readonly LocalReplica[], done: boolean): string {
+  const brokers = [...new Set(replicas.flatMap(({ group }) => otherReplicaBrokers(group)))]
+  const location = brokers.length === 0 ? 'the lost replica' : `broker ${brokers.join(' and ')}`
+  const warning = `records stored only on ${location} ${done ? 'are' : 'would be'} lost, and you must never start a broker with that old data again`
+  if (done) return warning
+  return `${warning}. This was a dry run: pass --yes to proceed, but only for partitions that 'millrace cluster health' reports without a leader`
 }
 
 /** Records the unsafe recovery, and makes `replicas` the only replicas of their partitions. */

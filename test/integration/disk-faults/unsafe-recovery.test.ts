@@ -82,6 +82,32 @@ test('a partition that lost its only replica is recovered as an empty log only i
   await cluster.produce('t', 'after', [replacement])
 })
 
+test('the dry runs of lossy repairs name the other replicas', async () => {
+  cluster = await MemoryCluster.start()
+  await cluster.createTopic('t')
+  await cluster.produce('t', 'a')
+  const leader = await cluster.leaderOf('t')
+  const others = [1, 2, 3].filter((_, index) => cluster.members[index]!.broker !== leader.broker)
+  const { fileSystem } = leader.broker
+  await cluster.stop()
+  const io = new FakeIo()
+  await logRepair({ io, json: true, fileSystem }, '/data/t-0', { removeOtherReplicas: true })
+  expect(JSON.parse(io.outText)).toEqual({
+    action: 'remove-other-replicas',
+    topic: 't',
+    partition: 0,
+    end_offset: 1,
+    removed_brokers: others,
+    done: false,
+  })
+  expect(io.notes.at(-1)).toMatch(
+    new RegExp(`^records stored only on broker ${others.join(' and ')} would be lost, .* This was a dry run`),
+  )
+  await fileSystem.unlink('/data/t-0/00000000000000000000.log')
+  await logRepair({ io, json: false, fileSystem }, '/data/t-0', { acceptLoss: true })
+  expect(io.notes.at(-1)).toContain('other brokers have replicas of this data')
+})
+
 test('log check reports a cluster member whose journal is missing', async () => {
   cluster = await MemoryCluster.start()
   const { fileSystem } = cluster.members[0]!.broker
