@@ -53,7 +53,6 @@ const EXEMPTIONS: readonly string[] = [
   'src/broker/peers/network-faults.slow.test.ts',
   'src/broker/share/partition-share-log.ts',
   'src/broker/share/share-fetch.ts',
-  'src/cli/link/link-commands.ts',
   'src/cli/link/link-options.ts',
   'src/cli/outbox/relay.ts',
   'src/console/lib/use-query.ts',

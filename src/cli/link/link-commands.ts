@@ -27,6 +27,7 @@ const OBSTACLE_MS_MAX = 30_000
 /** The interval between two lines of progress if stderr is not a terminal. */
 const PROGRESS_MS = 3_000
 const TOPICS_HELP = 'only these mirror topics, by local name (default: the whole link)'
+const OPERATION_NAMES = { promote: 'promotion', failover: 'failover' } as const
 
 interface PromoteOptions {
   readonly topics?: readonly string[]
@@ -200,23 +201,66 @@ function reportWriteRules({ output }: HttpContext, { write_rules, is_complete }:
     )
 }
 
-/** Implements `link promote` and `link failover`. Each request is one attempt, and is safe to repeat. */
-// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
-async function linkSwitch(
+/** Prints the warnings of a promotion or failover, and returns them. */
+function reportWarnings({ output }: HttpContext, { problems }: LinkPromotion): LinkProblem[] {
+  const warnings = problems.filter(({ severity }) => severity === 'warning')
+  for (const problem of warnings) output.info(formatProblem(problem))
+  return warnings
+}
+
+function formatWritable({ topics }: PromoteOptions): string {
+  return `${topics?.join(', ') ?? 'all its topics'} can be written`
+}
+
+async function linkPromote(context: HttpContext, name: string, options: PromoteOptions): Promise<void> {
+  const { output } = context
+  const { first, last } = await repeatUntilComplete(context, 'promote', name, options)
+  const problems = reportWarnings(context, last)
+  // An earlier failover has the same result as a promotion, but without its guarantees.
+  if (first.topics.length === 0)
+    output.info(`link ${name} had no mirror topics left, so this command has checked nothing`)
+  await output.status(
+    { ...last, topics: first.topics, problems },
+    options.dryRun
+      ? `link ${name} can be promoted when the clients of its source have stopped; fence a Millrace source first`
+      : `promoted link ${name}: ${formatWritable(options)}`,
+  )
+}
+
+async function linkFailover(context: HttpContext, name: string, options: PromoteOptions): Promise<void> {
+  const { output } = context
+  const { first, last } = await repeatUntilComplete(context, 'failover', name, options)
+  // Only the first response of a failover has the state from before it.
+  const { topics, lag_seconds } = first
+  const problems = reportWarnings(context, first)
+  if (topics.length > 0)
+    output.info(`${formatMirrorTopics(context, topics)}the failover lost ${formatLoss(lag_seconds)}`)
+  await output.status(
+    { ...last, topics, lag_seconds, problems },
+    `failed over link ${name}: ${formatWritable(options)}`,
+  )
+}
+
+/**
+ * Completes a promotion or failover, and resolves to its first and last response. Each request is one attempt, and is
+ * safe to repeat.
+ * @throws CliError if the attempt after the timeout is incomplete
+ */
+async function repeatUntilComplete(
   context: HttpContext,
   action: 'promote' | 'failover',
   name: string,
   { topics, timeout, quietPeriod, dryRun, grantWrites }: PromoteOptions,
-): Promise<void> {
+): Promise<{ first: LinkPromotion; last: LinkPromotion }> {
   const { io, output, http } = context
   const deadlineMs = io.environment.monotonicMs() + timeout
+  const operation = dryRun ? 'dry run' : OPERATION_NAMES[action]
   const body = {
     ...(topics && { topics }),
     ...(quietPeriod !== undefined && { quiet_ms: quietPeriod }),
     ...(dryRun && { dry_run: true }),
     ...(grantWrites && { grant_writes: true }),
   }
-  /** Only the first response of a failover has the state from before it. */
   let first: LinkPromotion | undefined
   for (let shown = ''; ; await sleep(io.environment, RETRY_MS)) {
     const isLast = io.environment.monotonicMs() >= deadlineMs
@@ -230,30 +274,11 @@ async function linkSwitch(
     const { data } = response
     first ??= data
     reportWriteRules(context, data)
-    if (data.is_complete) {
-      const {
-        topics: lastKnown,
-        lag_seconds,
-        problems,
-      } = action === 'failover' ? first : { ...data, topics: first.topics }
-      const warnings = problems.filter(({ severity }) => severity === 'warning')
-      for (const problem of warnings) output.info(formatProblem(problem))
-      if (action === 'failover' && lastKnown.length > 0)
-        output.info(`${formatMirrorTopics(context, lastKnown)}the failover lost ${formatLoss(lag_seconds)}`)
-      // An earlier failover has the same result as a promotion, but without its guarantees.
-      if (action === 'promote' && lastKnown.length === 0)
-        output.info(`link ${name} had no mirror topics left, so this command has checked nothing`)
-      return output.status(
-        { ...data, topics: lastKnown, lag_seconds, problems: warnings },
-        dryRun
-          ? `link ${name} can be promoted when the clients of its source have stopped; fence a Millrace source first`
-          : `${action === 'promote' ? 'promoted' : 'failed over'} link ${name}: ${topics?.join(', ') ?? 'all its topics'} can be written`,
-      )
-    }
+    if (data.is_complete) return { first, last: data }
     const errors = data.problems.filter(({ severity }) => severity === 'error').map(formatProblem)
     if (isLast)
       throw new CliError(
-        `the ${dryRun ? 'dry run' : action === 'promote' ? 'promotion' : action} of link ${name} did not complete within ${formatDuration(timeout)}:\n${errors.slice(0, 10).join('\n')}`,
+        `the ${operation} of link ${name} did not complete within ${formatDuration(timeout)}:\n${errors.slice(0, 10).join('\n')}`,
       )
     // Offsets change with every attempt.
     const reason = errors[0]!.replace(/\d+/g, '')
@@ -418,18 +443,14 @@ function addStateCommands(command: (usage: string) => CliCommand): void {
       'how long no producer must have written, at most 15s (default: 2s)',
       parseDurationMs,
     )
-    .httpAction((context, name: string, options: PromoteOptions) =>
-      linkSwitch(context, 'promote', name, options),
-    )
+    .httpAction(linkPromote)
     .details(
       'Stop the producers and consumers of the source first. If the command is interrupted, run it again.',
     )
     .examples('millrace link promote kafka')
   withSwitchOptions(command('failover <name>'))
     .description('switch in a disaster: make the mirror topics writable now, without the source')
-    .httpAction((context, name: string, options: PromoteOptions) =>
-      linkSwitch(context, 'failover', name, options),
-    )
+    .httpAction(linkFailover)
     .details(
       'Records that were not mirrored are lost, and open transactions are aborted. You cannot undo this.',
     )
