@@ -54,7 +54,6 @@ const EXEMPTIONS: readonly string[] = [
   'src/broker/share/partition-share-log.ts',
   'src/broker/share/share-fetch.ts',
   'src/cli/link/link-options.ts',
-  'src/cli/outbox/relay.ts',
   'src/console/lib/use-query.ts',
   'src/extensions/counters/state/counter-change-batch.ts',
   'src/extensions/counters/state/multi-cluster/contributions.test.ts',

@@ -50,6 +50,17 @@ const STOP_REASONS: Readonly<Record<string, string>> = {
     "the outbox belongs to another cluster. Check the broker's address. If Millrace was restored or has switched to its standby, run 'millrace outbox resume'",
 }
 
+/** The position and the timers of a relay while it has the lease. Times are monotonic. */
+interface Session {
+  position: OutboxPosition
+  /** Whether the last read suggests more rows, so that the next read needs no poll. */
+  isBusy: boolean
+  scanAtMs: number
+  heartbeatAtMs: number
+  /** When to close the batch if no more rows arrive. */
+  idleAtMs: number
+}
+
 /** The relay applies no rows until an operator runs a command. */
 class Stopped extends CliError {}
 /** The state row is not as this relay left it. The next session finds out why. */
@@ -170,44 +181,53 @@ export class Relay implements RelayStatus {
   }
 
   /** Applies rows until the relay is shut down, and returns the last position. */
-  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   async #relayRows(start: OutboxPosition): Promise<OutboxPosition> {
     const { environment } = this.#context.io
     const table = this.#table
-    let position = start
-    let isBusy = false
-    let scanAtMs = 0
-    let heartbeatAtMs = 0
-    let idleAtMs = Number.POSITIVE_INFINITY
+    const session: Session = {
+      position: start,
+      isBusy: false,
+      scanAtMs: 0,
+      heartbeatAtMs: 0,
+      idleAtMs: Number.POSITIVE_INFINITY,
+    }
     while (!this.#stopped.aborted) {
       const nowMs = environment.monotonicMs()
-      const isScanDue = nowMs >= scanAtMs
-      if (isScanDue) await table.releaseLines()
-      const hasReleased = isScanDue && (await table.releaseRetries())
-      if (isScanDue && !hasReleased) scanAtMs = nowMs + SCAN_MS
-      if (isBusy || isScanDue || (await table.poll(position))) {
-        const ready = await table.readRows(this.#rowsMax)
-        if (!isSamePosition(ready.state, position) || ready.state.mayBeCopy) throw new Displaced()
-        const hasRows = ready.rows.length > 0
-        isBusy = hasRows || ready.hasMore
-        if (!hasRows && nowMs >= idleAtMs) {
-          position = await this.#closeBatch(position, [])
-          idleAtMs = Number.POSITIVE_INFINITY
-        } else if (hasRows || nowMs >= heartbeatAtMs) {
-          const { next, hasFailures } = await this.#runBatch(position, ready)
-          position = next
-          // Retries that keep failing get one batch per interval, so that they cannot starve newer rows.
-          if (hasFailures && ready.hasRetries) scanAtMs = environment.monotonicMs() + SCAN_MS
-          if (hasRows) idleAtMs = nowMs + IDLE_MS
-          heartbeatAtMs = nowMs + HEARTBEAT_MS
-        }
+      const isScanDue = nowMs >= session.scanAtMs
+      if (isScanDue) {
+        await table.releaseLines()
+        const hasReleased = await table.releaseRetries()
+        if (!hasReleased) session.scanAtMs = nowMs + SCAN_MS
       }
+      if (session.isBusy || isScanDue || (await table.poll(session.position)))
+        await this.#relayReadyRows(session, nowMs)
       this.#failuresInRow = 0
       this.problem = null
       const remainingMs = nowMs + POLL_MS - environment.monotonicMs()
       if (remainingMs > 0) await sleep(environment, remainingMs, this.#stopped)
     }
-    return position
+    return session.position
+  }
+
+  /** Applies one batch of rows. Without rows, closes an idle batch or sends a heartbeat if either is due. */
+  async #relayReadyRows(session: Session, nowMs: number): Promise<void> {
+    const ready = await this.#table.readRows(this.#rowsMax)
+    if (!isSamePosition(ready.state, session.position) || ready.state.mayBeCopy) throw new Displaced()
+    const hasRows = ready.rows.length > 0
+    session.isBusy = hasRows || ready.hasMore
+    if (!hasRows && nowMs >= session.idleAtMs) {
+      session.position = await this.#closeBatch(session.position, [])
+      session.idleAtMs = Number.POSITIVE_INFINITY
+      return
+    }
+    if (!hasRows && nowMs < session.heartbeatAtMs) return
+    const { next, hasFailures } = await this.#runBatch(session.position, ready)
+    session.position = next
+    // Retries that keep failing get one batch per interval, so that they cannot starve newer rows.
+    if (hasFailures && ready.hasRetries)
+      session.scanAtMs = this.#context.io.environment.monotonicMs() + SCAN_MS
+    if (hasRows) session.idleAtMs = nowMs + IDLE_MS
+    session.heartbeatAtMs = nowMs + HEARTBEAT_MS
   }
 
   async #runBatch(position: OutboxPosition, ready: ReadyRows) {
