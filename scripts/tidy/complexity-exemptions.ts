@@ -39,7 +39,6 @@ const EXEMPTIONS: readonly string[] = [
   'src/broker/encryption/reencryptor.ts',
   'src/broker/erasure/erasure-preview.ts',
   'src/broker/erasure/erasure-progress.ts',
-  'src/broker/metadata/planning/config-validation.ts',
   'src/broker/metadata/planning/topic-changes.ts',
   'src/broker/mirror/control/acl-plan.ts',
   'src/broker/mirror/control/erasure-sync.ts',

@@ -219,60 +219,83 @@ function valueErrorCode(resource: ConfigResource, text: string): ErrorName {
  * that is not set is a no-op, even if the name is unknown. Values are validated individually;
  * `validateResourceConfigs` checks the combined result.
  */
-// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export function planConfigChanges(
   alteration: ConfigAlteration,
   current: ReadonlyMap<string, string>,
 ): { readonly changes: readonly ConfigChange[] } | ItemOutcome {
-  const { resource } = alteration
+  const { resource, owner, mirror } = alteration
+  const planned = planListedChanges(alteration, current)
+  if (!(planned instanceof Map)) return planned
+  if (alteration.replace) {
+    const listed = new Set(alteration.changes.map(({ name }) => name))
+    for (const name of current.keys()) if (!listed.has(name)) planned.set(name, null)
+  }
+  if (resource === 'topic') {
+    planOwners(planned, owner)
+    for (const [name, value] of removalChanges(current, planned)) planned.set(name, value)
+    planArchiveEpoch(planned, current)
+    if (mirror && !planMirror(planned, mirrorOf(current), mirror))
+      return reject('INVALID_REQUEST', `The link of topic ${alteration.name} has changed in the meantime`)
+  }
+  if (resource === 'group') planDeadLetterOwner(planned, current, owner)
+  const changes = [...planned].filter(([name, value]) => (current.get(name) ?? null) !== value)
+  return { changes }
+}
+
+/** Returns the new value of each config that an alteration lists, with null for a deletion, or the first rejection. */
+function planListedChanges(
+  alteration: ConfigAlteration,
+  current: ReadonlyMap<string, string>,
+): Map<string, string | null> | ItemOutcome {
   const planned = new Map<string, string | null>()
   const seenNames = new Set<string>()
-  for (const { name, operation, value, expected } of alteration.changes) {
-    if (expected !== undefined && expected !== (current.get(name) ?? null))
+  for (const change of alteration.changes) {
+    const { name, value, expected } = change
+    const currentValue = current.get(name) ?? null
+    if (expected !== undefined && expected !== currentValue)
       return reject('INVALID_REQUEST', `Config ${name} has changed in the meantime`)
     if (seenNames.has(name))
       return reject('INVALID_REQUEST', `Config ${name} appears more than once in the request`)
     seenNames.add(name)
-    if (resource === 'topic' && MIRROR_CONFIG_NAMES.includes(name)) {
+    if (alteration.resource === 'topic' && MIRROR_CONFIG_NAMES.includes(name)) {
       // A tool may write back the configs that it has read.
-      if (value === (current.get(name) ?? null)) continue
+      if (value === currentValue) continue
       return reject('INVALID_CONFIG', `${name} is read-only: use 'millrace link' to change a mirror`)
     }
-    if (operation === 'delete') {
-      planned.set(name, null)
-      continue
-    }
-    if (value === null) return reject('INVALID_REQUEST', `Config ${name} must have a value`)
-    if (resource === 'access' || resource === 'cluster' || resource === 'link') {
-      planned.set(name, value)
-      continue
-    }
-    const rejection = validateConfigName(resource, alteration.name, name)
-    if (rejection !== null) return rejection
-    const definition = optionOf(resource, name)!
-    if (operation !== 'set' && definition.type !== 'list')
-      return reject('INVALID_CONFIG', `Cannot append to or subtract from config ${name}: it is not a list`)
-    const text =
-      operation === 'set'
-        ? value.trim()
-        : applyListOperation(operation, current.get(name) ?? definition.default, value)
-    const parsed = parseOption(name, definition, text)
-    if ('error' in parsed) return reject(valueErrorCode(resource, text), parsed.error)
-    planned.set(name, text)
+    const result = planValue(alteration, change, currentValue)
+    if (!('newValue' in result)) return result
+    planned.set(name, result.newValue)
   }
-  if (alteration.replace) for (const name of current.keys()) if (!seenNames.has(name)) planned.set(name, null)
-  if (resource === 'topic') {
-    planOwners(planned, alteration.owner)
-    for (const [name, value] of removalChanges(current, planned)) planned.set(name, value)
-    const epoch = archiveEpochOf(current)
-    if (epoch !== null && archiveEpochOf(new Map([...current, ...planned])) === null)
-      planned.set(ARCHIVE_EPOCH_CONFIG, String(epoch + 1))
-    if (alteration.mirror && !planMirror(planned, mirrorOf(current), alteration.mirror))
-      return reject('INVALID_REQUEST', `The link of topic ${alteration.name} has changed in the meantime`)
-  }
-  if (resource === 'group') planDeadLetterOwner(planned, current, alteration.owner)
-  const changes = [...planned].filter(([name, value]) => (current.get(name) ?? null) !== value)
-  return { changes }
+  return planned
+}
+
+/** Returns the validated value of one config after a change, with null for a deletion, or a rejection. */
+function planValue(
+  { resource, name: target }: ConfigAlteration,
+  { name, operation, value }: ConfigAlteration['changes'][number],
+  currentValue: string | null,
+): { readonly newValue: string | null } | ItemOutcome {
+  if (operation === 'delete') return { newValue: null }
+  if (value === null) return reject('INVALID_REQUEST', `Config ${name} must have a value`)
+  if (resource === 'access' || resource === 'cluster' || resource === 'link') return { newValue: value }
+  const rejection = validateConfigName(resource, target, name)
+  if (rejection !== null) return rejection
+  const definition = optionOf(resource, name)!
+  if (operation !== 'set' && definition.type !== 'list')
+    return reject('INVALID_CONFIG', `Cannot append to or subtract from config ${name}: it is not a list`)
+  const text =
+    operation === 'set'
+      ? value.trim()
+      : applyListOperation(operation, currentValue ?? definition.default, value)
+  const parsed = parseOption(name, definition, text)
+  return 'error' in parsed ? reject(valueErrorCode(resource, text), parsed.error) : { newValue: text }
+}
+
+/** Raises a topic's archive epoch in `planned` if the changes turn tiering off. */
+function planArchiveEpoch(planned: Map<string, string | null>, current: ReadonlyMap<string, string>): void {
+  const epoch = archiveEpochOf(current)
+  if (epoch !== null && archiveEpochOf(new Map([...current, ...planned])) === null)
+    planned.set(ARCHIVE_EPOCH_CONFIG, String(epoch + 1))
 }
 
 /** Adds a change of a topic's link to `planned`. Returns false if the change does not apply to `current`. */
