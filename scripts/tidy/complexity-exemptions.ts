@@ -25,7 +25,6 @@ const EXEMPTIONS: readonly string[] = [
   'src/broker/api/admin/describe-topic-partitions.ts',
   'src/broker/api/data/fetch.ts',
   'src/broker/api/data/fetch.ts',
-  'src/broker/api/data/list-offsets.ts',
   'src/broker/archive/folder-index.ts',
   'src/broker/auth/request-checks/group-protocol-checks.ts',
   'src/broker/cluster/leadership/leadership-handover.ts',

@@ -15,6 +15,7 @@ import type { PartitionRegistry } from '../../partition/partition-registry.ts'
 import { RecentRejections } from '../../partition/recent-produce-rejections.ts'
 import { fetchHandler } from './fetch.ts'
 import { FetchSessions } from './fetch-sessions.ts'
+import { listOffsetsHandler } from './list-offsets.ts'
 import { produceHandler } from './produce/produce.ts'
 
 const { NOT_LEADER_OR_FOLLOWER, OFFSET_OUT_OF_RANGE, OUT_OF_ORDER_SEQUENCE_NUMBER } = ERROR_CODES
@@ -34,6 +35,7 @@ function createLeader(isStillLeader: boolean) {
     append: () => ({ errorCode: OUT_OF_ORDER_SEQUENCE_NUMBER, message: null, recordErrors: [] }),
     read: () => failedRead(),
     replica: {
+      consensus: { isRaftLeader: true },
       isReadyLeader: true,
       isLeaderForClients: true,
       isHighWatermarkCurrent: true,
@@ -88,6 +90,15 @@ async function fetchErrorCode(isStillLeader: boolean): Promise<number> {
   return response.responses[0]!.partitions[0]!.errorCode
 }
 
+async function latestOffset(isStillLeader: boolean) {
+  const { environment, registry, context } = createLeader(isStillLeader)
+  const topics = [{ name: 't', partitions: [{ partitionIndex: 0, currentLeaderEpoch: -1, timestamp: -1 }] }]
+  const request = { replicaId: -1, isolationLevel: 0, timeoutMs: 1000, topics }
+  const response = await listOffsetsHandler(registry, environment)(request, context)
+  if (typeof response === 'symbol') throw new Error('no response')
+  return response.topics[0]!.partitions[0]!
+}
+
 describe('a deposed leader that is unaware of its successor', () => {
   it('returns NOT_LEADER_OR_FOLLOWER instead of OUT_OF_ORDER_SEQUENCE_NUMBER', async () => {
     expect([await produceErrorCode(true), await produceErrorCode(false)]).toEqual([
@@ -101,5 +112,10 @@ describe('a deposed leader that is unaware of its successor', () => {
       OFFSET_OUT_OF_RANGE,
       NOT_LEADER_OR_FOLLOWER,
     ])
+  })
+
+  it('returns NOT_LEADER_OR_FOLLOWER instead of an outdated latest offset', async () => {
+    expect(await latestOffset(true)).toMatchObject({ errorCode: 0, offset: 5 })
+    expect(await latestOffset(false)).toMatchObject({ errorCode: NOT_LEADER_OR_FOLLOWER, offset: -1 })
   })
 })

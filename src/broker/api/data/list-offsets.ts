@@ -68,16 +68,8 @@ export function listOffsetsHandler(
   registry: PartitionRegistry,
   environment: Environment,
 ): Handler<'ListOffsets'> {
-  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
-  return async (request, context) => {
-    const { apiVersion } = context
-    const timeoutMs = apiVersion >= TIMEOUT_SINCE ? clampCommitWaitMs(request.timeoutMs) : DEFAULT_TIMEOUT_MS
-    const isDebugging = request.replicaId === DEBUGGING_REPLICA_ID
-    const endLookups = isDebugging ? [] : [...leaderPartitions(registry, request, dependsOnEnd)]
-    const startLookups = isDebugging ? [] : [...leaderPartitions(registry, request, isEarliest)]
-    const commitErrors = await waitForCommit(endLookups, timeoutMs)
-    const deposed = await findDeposedLeaders([...endLookups, ...startLookups])
-    const startOffsetErrors = await waitForStartOffsets(startLookups, timeoutMs)
+  return async (request, { apiVersion }) => {
+    const quorumErrors = await waitForQuorums(registry, request, apiVersion)
     const timeSlice = new TimeSlice(environment)
     const topics: ResponseOf<'ListOffsets'>['topics'] = []
     for (const topic of request.topics) {
@@ -89,23 +81,51 @@ export function listOffsetsHandler(
         partitions.push(result)
         const partition = registry.get(topic.name, partitionIndex)
         if (duplicates.has(partitionIndex)) result.errorCode = ERROR_CODES.INVALID_REQUEST
-        else if (timestamp < 0 && apiVersion < (TIMESTAMP_SUPPORTED_SINCE[timestamp] ?? Infinity))
-          result.errorCode = ERROR_CODES.UNSUPPORTED_VERSION
+        else if (!isSupported(timestamp, apiVersion)) result.errorCode = ERROR_CODES.UNSUPPORTED_VERSION
         else if (partition === undefined)
           result.errorCode = registry.missingPartitionError(topic.name, partitionIndex)
-        else if (deposed.has(partition)) result.errorCode = ERROR_CODES.NOT_LEADER_OR_FOLLOWER
-        else if (isEarliest(requested.timestamp) && startOffsetErrors.has(partition))
-          result.errorCode = startOffsetErrors.get(partition)!
-        else await resolveOffset(partition, requested, request, commitErrors, result)
-        if (result.errorCode === ERROR_CODES.OFFSET_NOT_AVAILABLE && apiVersion < NOT_AVAILABLE_SINCE)
-          result.errorCode = ERROR_CODES.LEADER_NOT_AVAILABLE
-        if (apiVersion < LEADER_EPOCH_SINCE) result.leaderEpoch = -1
+        else await resolveOffset(partition, requested, request, quorumErrors, result)
+        adaptToVersion(result, apiVersion)
         if (timeSlice.isExpired) await timeSlice.next()
       }
       topics.push({ name: topic.name, partitions })
     }
     return { throttleTimeMs: 0, topics }
   }
+}
+
+function isSupported(timestamp: number, apiVersion: number): boolean {
+  return timestamp >= 0 || apiVersion >= (TIMESTAMP_SUPPORTED_SINCE[timestamp] ?? Infinity)
+}
+
+/** Replaces the values in `result` that an older version does not have. */
+function adaptToVersion(result: PartitionResult, apiVersion: number): void {
+  if (result.errorCode === ERROR_CODES.OFFSET_NOT_AVAILABLE && apiVersion < NOT_AVAILABLE_SINCE)
+    result.errorCode = ERROR_CODES.LEADER_NOT_AVAILABLE
+  if (apiVersion < LEADER_EPOCH_SINCE) result.leaderEpoch = -1
+}
+
+/** The partitions of a request whose log end, leadership or log start offset no quorum has confirmed. */
+interface QuorumErrors {
+  readonly commitErrors: CommitWaitErrors
+  readonly deposed: ReadonlySet<Partition>
+  readonly startOffsetErrors: ReadonlyMap<Partition, number>
+}
+
+/** Waits until a leader change cannot undo the offsets that the request looks up, or until the request times out. */
+async function waitForQuorums(
+  registry: PartitionRegistry,
+  request: Request,
+  apiVersion: number,
+): Promise<QuorumErrors> {
+  const timeoutMs = apiVersion >= TIMEOUT_SINCE ? clampCommitWaitMs(request.timeoutMs) : DEFAULT_TIMEOUT_MS
+  const isDebugging = request.replicaId === DEBUGGING_REPLICA_ID
+  const endLookups = isDebugging ? [] : [...leaderPartitions(registry, request, dependsOnEnd)]
+  const startLookups = isDebugging ? [] : [...leaderPartitions(registry, request, isEarliest)]
+  const commitErrors = await waitForCommit(endLookups, timeoutMs)
+  const deposed = await findDeposedLeaders([...endLookups, ...startLookups])
+  const startOffsetErrors = await waitForStartOffsets(startLookups, timeoutMs)
+  return { commitErrors, deposed, startOffsetErrors }
 }
 
 /**
@@ -147,19 +167,30 @@ function dependsOnEnd(timestamp: number): boolean {
   return timestamp >= 0 || timestamp === LATEST || timestamp === MAX_TIMESTAMP
 }
 
+/** Returns the error code if this replica must not serve a lookup, otherwise 0. */
+function checkReplica(
+  partition: Partition,
+  { timestamp, currentLeaderEpoch: epoch }: RequestedPartition,
+  isDebugging: boolean,
+  { commitErrors, deposed, startOffsetErrors }: QuorumErrors,
+): number {
+  if (deposed.has(partition)) return ERROR_CODES.NOT_LEADER_OR_FOLLOWER
+  if (isEarliest(timestamp) && startOffsetErrors.has(partition)) return startOffsetErrors.get(partition)!
+  const errorCode = isDebugging ? partition.replica.checkReader(epoch) : partition.replica.checkLeader(epoch)
+  if (errorCode !== 0) return errorCode
+  return dependsOnEnd(timestamp) ? (commitErrors.get(partition) ?? 0) : 0
+}
+
 async function resolveOffset(
   partition: Partition,
   requested: RequestedPartition,
   { replicaId, isolationLevel }: Request,
-  commitErrors: CommitWaitErrors,
+  quorumErrors: QuorumErrors,
   result: PartitionResult,
 ): Promise<void> {
   const { log, replica } = partition
   const isDebugging = replicaId === DEBUGGING_REPLICA_ID
-  const epoch = requested.currentLeaderEpoch
-  result.errorCode = isDebugging ? replica.checkReader(epoch) : replica.checkLeader(epoch)
-  if (result.errorCode === 0 && dependsOnEnd(requested.timestamp))
-    result.errorCode = commitErrors.get(partition) ?? 0
+  result.errorCode = checkReplica(partition, requested, isDebugging, quorumErrors)
   if (result.errorCode !== 0) return
   const isolation = isolationLevel === READ_COMMITTED ? 'committed' : 'uncommitted'
   const end = isDebugging ? log.writtenEndOffset : replica.readEnd(isolation)
