@@ -23,8 +23,6 @@ const EXEMPTIONS: readonly string[] = [
   'src/backup/track-deleted-topics.ts',
   'src/base/protobuf.ts',
   'src/broker/api/admin/describe-topic-partitions.ts',
-  'src/broker/api/data/fetch.ts',
-  'src/broker/api/data/fetch.ts',
   'src/broker/archive/folder-index.ts',
   'src/broker/auth/request-checks/group-protocol-checks.ts',
   'src/broker/cluster/leadership/leadership-handover.ts',

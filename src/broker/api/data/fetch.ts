@@ -193,7 +193,6 @@ class PendingFetch {
     return this.#canReadLastTopic
   }
 
-  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   async run(): Promise<FetchResponse | typeof CLOSE_CONNECTION> {
     const flow = this.#flow
     for (;;) {
@@ -208,20 +207,9 @@ class PendingFetch {
       const isDownloading = bytes === 0 && results.some(({ download }) => download !== undefined)
       if (isDownloading) flow.allowDownloadWait()
       const minBytes = Math.max(flow.minBytes, isDownloading ? 1 : 0)
-      const isEnough =
-        bytes >= minBytes ||
-        results.length + this.#skipped.length === 0 ||
-        results.some(needsImmediateResponse)
-      const isComplete = isEnough || flow.waitMs <= 0
-      if (isComplete || !flow.reserveWaitMemory(this.#plan.targets.size)) {
-        if (isDownloading && flow.isImmediate)
-          for (const { response, download } of results)
-            if (download !== undefined) fillResponse(response, failedRead(ERROR_CODES.OFFSET_NOT_AVAILABLE))
-        return this.#buildResponse(
-          results,
-          Math.max(isComplete ? 0 : flow.throttle(), flow.chargeQuota(bytes)),
-        )
-      }
+      if (bytes >= minBytes || !this.#canWait(results)) return this.#respond(results, bytes, 0)
+      if (!flow.reserveWaitMemory(this.#plan.targets.size))
+        return this.#respond(results, bytes, flow.throttle())
       releaseRecords(results)
       if (this.#hasChangedSinceRead(results)) continue
       const purgatories = results.map(({ partition }) => partition!.replica.fetchPurgatory(this.#isolation))
@@ -229,27 +217,35 @@ class PendingFetch {
     }
   }
 
+  /** Returns whether the fetch has partitions to wait for, no result that the client needs now, and time left. */
+  #canWait(results: readonly ReadResult[]): boolean {
+    const hasPartitions = results.length + this.#skipped.length > 0
+    return hasPartitions && !results.some(needsImmediateResponse) && this.#flow.waitMs > 0
+  }
+
+  /** Ends the fetch with the results of its last pass, and charges their `bytes` to the client's quota. */
+  #respond(results: readonly ReadResult[], bytes: number, throttleMsMin: number): FetchResponse {
+    // A client that does not wait could take an empty response for the end of the records.
+    if (bytes === 0 && this.#flow.isImmediate)
+      for (const { response, download } of results)
+        if (download !== undefined) fillResponse(response, failedRead(ERROR_CODES.OFFSET_NOT_AVAILABLE))
+    return this.#buildResponse(results, Math.max(throttleMsMin, this.#flow.chargeQuota(bytes)))
+  }
+
   /**
    * Reads each partition once, in order, and appends to `results`. Resolves to the total bytes of records
-   * read.
+   * read. The awaits stay in this loop, because an async function per partition would allocate a promise for each.
    */
-  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   async #read(results: ReadResult[]): Promise<number> {
     let remainingBytes = this.#flow.maxBytes
     this.#lastCheckedTopic = null
     const needsRecords = this.#context.apiVersion < EMPTY_BATCHES_SINCE
     let bytes = 0
-    let count = 0
     const skipsIdle = this.#startPass()
     for (const target of this.#plan.targets.values()) {
-      if (skipsIdle && target.idleIn?.revision === target.idleRevision) {
-        this.#skipped.push(target.idleIn)
-        this.#skippedRevisions += target.idleRevision
-        continue
-      }
+      if (skipsIdle && this.#skipIfIdle(target)) continue
       target.idleIn = null
-      if (count++ % ITEMS_PER_CLOCK_CHECK === 0 && this.#timeSlice?.isExpired === true)
-        await this.#timeSlice.next()
+      if (this.#shouldYield(results.length)) await this.#timeSlice!.next()
       const result = this.#resolveTarget(target)
       results.push(result)
       const { partition, response } = result
@@ -260,18 +256,7 @@ class PendingFetch {
       }
       if (this.#redirectToPreferredReplica(partition, target, response)) continue
       const bytesMax = Math.min(target.maxBytes, remainingBytes)
-      const pending =
-        partition.topic === METADATA_TOPIC
-          ? readMetadataLog(partition, target.fetchOffset, bytesMax, bytes === 0)
-          : partition.read(
-              target.fetchOffset,
-              bytesMax,
-              this.#isolation,
-              bytes === 0,
-              undefined,
-              this.#context.connection,
-              this.#isBackup,
-            )
+      const pending = this.#readRecords(partition, target.fetchOffset, bytesMax, bytes === 0)
       let read = fillTailGap(
         pending instanceof Promise ? await pending : pending,
         target.fetchOffset,
@@ -282,7 +267,7 @@ class PendingFetch {
       if (needsRecords && needsAbortedOrder(partition, target.fetchOffset, read))
         read = await orderAbortedTransactions(read, target.fetchOffset)
       fillResponse(response, read)
-      if (read.errorCode === ERROR_CODES.OFFSET_OUT_OF_RANGE && target.fetchOffset > partition.log.endOffset)
+      if (isBeyondLogEnd(partition, target.fetchOffset, read))
         response.errorCode = await this.#confirmOutOfRange(partition)
       result.endOffset = read.endOffset
       result.download = read.download
@@ -292,6 +277,30 @@ class PendingFetch {
       if (read === pending) this.#markIfIdle(partition, result)
     }
     return bytes
+  }
+
+  #readRecords(
+    partition: Partition,
+    offset: number,
+    bytesMax: number,
+    atLeastOne: boolean,
+  ): PartitionRead | Promise<PartitionRead> {
+    if (partition.topic === METADATA_TOPIC) return readMetadataLog(partition, offset, bytesMax, atLeastOne)
+    const { connection } = this.#context
+    return partition.read(
+      offset,
+      bytesMax,
+      this.#isolation,
+      atLeastOne,
+      undefined,
+      connection,
+      this.#isBackup,
+    )
+  }
+
+  /** Returns whether a large fetch must yield to the event loop after a pass has read `readCount` partitions. */
+  #shouldYield(readCount: number): boolean {
+    return readCount % ITEMS_PER_CLOCK_CHECK === 0 && this.#timeSlice?.isExpired === true
   }
 
   /** Returns whether the pass may skip idle partitions. */
@@ -307,6 +316,14 @@ class PendingFetch {
     if (isRecent && this.#flow.waitMs > 0) return true
     session.fullPass = { atMs, isolation }
     return false
+  }
+
+  /** Returns whether a partition is unchanged since `#markIfIdle`. If so, adds it to the skipped partitions. */
+  #skipIfIdle({ idleIn, idleRevision }: FetchTarget): boolean {
+    if (idleIn?.revision !== idleRevision) return false
+    this.#skipped.push(idleIn)
+    this.#skippedRevisions += idleRevision
+    return true
   }
 
   /** Call it in the same tick as the read, so that the revision belongs to the result. */
@@ -503,6 +520,10 @@ function hasNews(result: ReadResult): boolean {
     target.sentHighWatermark !== response.highWatermark ||
     target.sentLogStartOffset !== response.logStartOffset
   )
+}
+
+function isBeyondLogEnd({ log }: Partition, offset: number, read: PartitionRead): boolean {
+  return read.errorCode === ERROR_CODES.OFFSET_OUT_OF_RANGE && offset > log.endOffset
 }
 
 function fillResponse(response: PartitionResponse, read: PartitionRead): void {
