@@ -28,7 +28,6 @@ const EXEMPTIONS: readonly string[] = [
   'src/broker/cluster/leadership/leadership-handover.ts',
   'src/broker/cluster/membership/cluster-join.ts',
   'src/broker/coordinator/groups/assignors/balance.ts',
-  'src/broker/coordinator/groups/assignors/pools.ts',
   'src/broker/coordinator/groups/consumer/consumer-heartbeat.ts',
   'src/broker/coordinator/groups/streams/sticky-assignor.ts',
   'src/broker/coordinator/groups/streams/topology.ts',

@@ -95,28 +95,33 @@ export function give(holding: Holding, partition: PoolPartition): void {
 }
 
 /** Gives each partition of a pool to at most `ownerCount` previous owners, and lists the rest as free. */
-// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export function* keepPreviousTargets(pool: Pool, ownerCount: number, work: WorkMeter): Steps<void> {
   for (const holding of pool.holdings) {
-    const { target } = holding.assignee.member
-    for (const topic of (target.size < pool.topics.size ? target : pool.topics).keys()) {
-      if (work.spend()) yield
-      const partitions = pool.topics.get(topic)
-      if (partitions === undefined) continue
-      for (const index of target.get(topic) ?? []) {
-        if (work.spend()) yield
-        const partition = partitions[index]
-        if (partition === undefined || partition.keptCount === ownerCount) continue
-        partition.keptCount++
-        give(holding, partition)
-      }
-    }
+    yield* refillHolding(holding, pool, ownerCount, work)
     if (work.spend()) yield
   }
   for (const partitions of pool.topics.values()) {
     for (const partition of partitions) {
       for (let count = partition.keptCount; count < ownerCount; count++) pool.free.push(partition)
       if (work.spend(ownerCount)) yield
+    }
+  }
+}
+
+/** Gives a holding the partitions of its member's previous target that have fewer than `ownerCount` owners. */
+function* refillHolding(holding: Holding, pool: Pool, ownerCount: number, work: WorkMeter): Steps<void> {
+  const { target } = holding.assignee.member
+  // Only topics in both maps matter, so iterate over the smaller one.
+  for (const topic of (target.size < pool.topics.size ? target : pool.topics).keys()) {
+    if (work.spend()) yield
+    const partitions = pool.topics.get(topic)
+    if (partitions === undefined) continue
+    for (const index of target.get(topic) ?? []) {
+      if (work.spend()) yield
+      const partition = partitions[index]
+      if (partition === undefined || partition.keptCount === ownerCount) continue
+      partition.keptCount++
+      give(holding, partition)
     }
   }
 }
