@@ -46,7 +46,6 @@ const EXEMPTIONS: readonly string[] = [
   'src/broker/mirror/fetch/source-link.ts',
   'src/broker/partition/fencing-token-validator.ts',
   'src/broker/peers/network-faults.slow.test.ts',
-  'src/broker/share/partition-share-log.ts',
   'src/broker/share/share-fetch.ts',
   'src/cli/link/link-options.ts',
   'src/console/lib/use-query.ts',

@@ -59,6 +59,37 @@ export class ShareReadContext {
   }
 }
 
+/** Collects consecutive batches up to an end offset, `maxBytes` or `BATCHES_MAX`. The first batch may be larger. */
+class BatchListing {
+  readonly batches: LogBatch[] = []
+  nextOffset: number
+  readonly #endOffset: number
+  readonly #maxBytes: number
+  #bytes = 0
+
+  constructor(baseOffset: number, endOffset: number, maxBytes: number) {
+    this.nextOffset = baseOffset
+    this.#endOffset = endOffset
+    this.#maxBytes = maxBytes
+  }
+
+  get remainingBytes(): number {
+    return this.#maxBytes - this.#bytes
+  }
+
+  /** Appends as many of `batches` as the limits allow. Returns false if the listing is complete. */
+  add(batches: readonly LogBatch[]): boolean {
+    for (const batch of batches) {
+      if (this.#bytes > 0 && batch.byteLength > this.remainingBytes) return false
+      this.batches.push(batch)
+      this.#bytes += batch.byteLength
+      this.nextOffset = batch.endOffset
+      if (this.batches.length === BATCHES_MAX || this.nextOffset >= this.#endOffset) return false
+    }
+    return true
+  }
+}
+
 /** Reads a local partition for one share group, until the current leader epoch ends. */
 export class PartitionShareLog implements ShareLog {
   readonly #partition: Partition
@@ -108,7 +139,6 @@ export class PartitionShareLog implements ShareLog {
     return isTiered ? withTimeout(this.#context.environment, LOOKUP_MS_MAX, lookup, null) : lookup
   }
 
-  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   async listBatches(
     { baseOffset, endOffset }: OffsetRange,
     maxBytes: number,
@@ -116,22 +146,16 @@ export class PartitionShareLog implements ShareLog {
     const { log } = this.#partition
     const needsProducerIds =
       this.#settings().isReadCommitted && log.abortedTransactionsBetween(baseOffset, endOffset).length > 0
-    const batches: LogBatch[] = []
-    let bytes = 0
-    for (let offset = baseOffset; ; ) {
-      const isLocal = this.#partition.isLocal(offset)
-      if (!isLocal && batches.length > 0) return batches
-      const known = needsProducerIds || !isLocal ? null : this.#knownBatch(offset)
-      const next =
-        known === null ? await this.#scan(offset, endOffset, maxBytes - bytes, batches.length === 0) : [known]
-      if (next !== null && 'download' in next) return batches.length > 0 ? batches : next
-      if (next === null || next.length === 0) return batches.length > 0 ? batches : null
-      for (const batch of next) {
-        if (bytes > 0 && bytes + batch.byteLength > maxBytes) return batches
-        bytes += batch.byteLength
-        offset = batch.endOffset
-        if (batches.push(batch) === BATCHES_MAX || offset >= endOffset) return batches
-      }
+    const listing = new BatchListing(baseOffset, endOffset, maxBytes)
+    for (;;) {
+      const { batches, nextOffset, remainingBytes } = listing
+      const isFirst = batches.length === 0
+      const isLocal = this.#partition.isLocal(nextOffset)
+      if (!isLocal && !isFirst) return batches
+      const known = needsProducerIds || !isLocal ? null : this.#knownBatch(nextOffset)
+      const next = known === null ? await this.#scan(nextOffset, endOffset, remainingBytes, isFirst) : [known]
+      if (next === null || 'download' in next) return isFirst ? next : batches
+      if (!listing.add(next)) return batches
     }
   }
 
@@ -199,7 +223,7 @@ export class PartitionShareLog implements ShareLog {
 
   /**
    * Reads batch headers from `offset` on. `endOffset` and `maxBytes` only determine the size of the read. Only the
-   * first scan of a listing keeps archived bytes, so that they are always a prefix.
+   * first scan of a listing keeps archived bytes, so that they are always a prefix. Never resolves to an empty list.
    */
   async #scan(
     offset: number,
@@ -240,13 +264,16 @@ export function isolationOf({ isReadCommitted }: ShareGroupSettings): Isolation 
   return isReadCommitted ? 'committed' : 'uncommitted'
 }
 
-/** Lists the batches of a read from `fromOffset`, and the gaps before them. Stops at a corrupt header. */
+/**
+ * Lists the batches of a read from `fromOffset`, and the gaps before them. Stops at a corrupt header, and returns null
+ * if that is the first.
+ */
 function parseBatches(
   bytes: Buffer,
   fromOffset: number,
   read: PartitionRead,
   keepsBytes: boolean,
-): LogBatch[] {
+): LogBatch[] | null {
   const abortedByProducer = groupBy(read.abortedTransactions ?? [], ({ producerId }) => producerId)
   const kindAt = (position: number, baseOffset: number): LogBatch['kind'] => {
     if (batchBytes(bytes, position) === BATCH_HEADER_BYTES) return 'gap'
@@ -269,7 +296,7 @@ function parseBatches(
     offset = endOffset
     position += byteLength
   }
-  return batches
+  return batches.length > 0 ? batches : null
 }
 
 function gapOf(baseOffset: number, endOffset: number): LogBatch {
