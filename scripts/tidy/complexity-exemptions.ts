@@ -64,7 +64,6 @@ const EXEMPTIONS: readonly string[] = [
   'src/extensions/scheduler/cron/field-parser.ts',
   'src/extensions/scheduler/cron/next-run.ts',
   'src/extensions/webhooks/worker/circuit-breaker.slow.test.ts',
-  'src/kafka-client/retries/redrive.ts',
   'src/protocol/compression-lz4.ts',
   'src/protocol/records-validation.ts',
   'src/security/acl/acl-authorizer.slow.test.ts',

@@ -222,7 +222,6 @@ export class Redrive {
   }
 
   /** Resends a batch of dead-lettered records and commits their offsets in one transaction. */
-  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   async #redriveBatch(
     source: DeadLetterPartition,
     range: RedriveRange,
@@ -251,27 +250,46 @@ export class Redrive {
         addTo(this.unconfirmedCounts, target.topic, 1)
         continue
       }
-      const outgoing = (await this.#isTrusted(record))
-        ? await this.#withOriginal(record, target)
-        : await this.#verifier.rebuildRetry(record, target.topic)
-      if (outgoing === null) this.unverifiedCount++
-      else if (typeof outgoing === 'string') addTo(this.unreadCounts, outgoing, 1)
-      else if (this.#producer !== null) {
-        await this.#options.beforeSend?.()
-        const sent = this.#producer.send(target.topic, outgoing)
-        // The send can fail while the next record is throttled, before the commit awaits it.
-        sent.catch(() => {})
-        sends.push(sent)
-        // The size of original records is not limited by the page of dead letters.
-        if (outgoing !== target.record && sends.length % ORIGINALS_IN_FLIGHT_MAX === 0)
-          await Promise.allSettled(sends)
-        redriven.add(record.offset, record.offset + 1)
-      }
-      if (outgoing !== null && typeof outgoing !== 'string') addTo(this.counts, target.topic, 1)
+      await this.#resend(source, record, target, sends)
       this.#isStopped = this.#options.shouldStop()
       if (this.#isStopped) break
     }
     if (this.#producer !== null && sends.length > 0) await this.#commit(this.#producer, source, sends)
+  }
+
+  /**
+   * Sends one dead letter to a confirmed destination, and appends the send to `sends`. A dry run only counts it. If there
+   * is no record to send, counts the reason and leaves the dead letter pending.
+   */
+  async #resend(
+    { redriven }: DeadLetterPartition,
+    letter: ConsumedRecord,
+    target: AddressedRecord,
+    sends: Promise<unknown>[],
+  ): Promise<void> {
+    const outgoing = (await this.#isTrusted(letter))
+      ? await this.#withOriginal(letter, target)
+      : await this.#verifier.rebuildRetry(letter, target.topic)
+    if (outgoing === null) {
+      this.unverifiedCount++
+      return
+    }
+    if (typeof outgoing === 'string') {
+      addTo(this.unreadCounts, outgoing, 1)
+      return
+    }
+    if (this.#producer !== null) {
+      await this.#options.beforeSend?.()
+      const sent = this.#producer.send(target.topic, outgoing)
+      // The send can fail while the next record is throttled, before the commit awaits it.
+      sent.catch(() => {})
+      sends.push(sent)
+      // The size of original records is not limited by the page of dead letters.
+      if (outgoing !== target.record && sends.length % ORIGINALS_IN_FLIGHT_MAX === 0)
+        await Promise.allSettled(sends)
+      redriven.add(letter.offset, letter.offset + 1)
+    }
+    addTo(this.counts, target.topic, 1)
   }
 
   /**
