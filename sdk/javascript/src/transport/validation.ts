@@ -68,15 +68,21 @@ function alternativesOf(schema: Schema): Schema[] {
   return anyOf?.flatMap(alternativesOf) ?? (also ? [schema, also] : [schema])
 }
 
-// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
+/** Returns whether a schema allows the JSON type of `value`. A schema without a type allows all. */
+function allowsTypeOf(value: unknown, { type }: Schema): boolean {
+  if (type === undefined) return true
+  const allowed = [type].flat()
+  if (value === null) return allowed.includes('null')
+  if (Array.isArray(value)) return allowed.includes('array')
+  return allowed.includes(typeof value) || (allowed.includes('integer') && Number.isInteger(value))
+}
+
 function validate(declared: Schema | boolean | undefined, value: unknown, name: string): void {
   if (typeof declared !== 'object' || value === undefined) return
   const fail = (rule: string) => reject(`${name} must ${rule}; got ${JSON.stringify(value).slice(0, 100)}`)
-  const actual = value === null ? 'null' : Array.isArray(value) ? 'array' : typeof value
-  const matches = (type: string) => type === actual || (type === 'integer' && Number.isInteger(value))
   const alternatives = alternativesOf(declared)
   const schema =
-    alternatives.find(({ type = actual }) => [type].flat().some(matches)) ??
+    alternatives.find((alternative) => allowsTypeOf(value, alternative)) ??
     fail(`have the type ${alternatives.flatMap(({ type }) => type).join(' or ')}`)
   const checkBounds = (size: number, keyword: string, subject: string) => {
     const [min = size, max = size] = [schema[`min${keyword}`], schema[`max${keyword}`]]
@@ -95,12 +101,15 @@ function validate(declared: Schema | boolean | undefined, value: unknown, name: 
     for (const item of value) validate(schema.items, item, `an item of ${name}`)
   } else if (typeof value === 'object') {
     checkBounds(Object.keys(value).length, 'Properties', 'have a size of')
-    for (const key of schema.required ?? [])
-      if (!(key in value)) reject(`${name} must have ${camelCase(key)}`)
-    for (const [key, field] of Object.entries(value)) {
-      validate(schema.propertyNames, key, `a name in ${name}`)
-      if (schema.properties) validate(schema.properties[key], field, camelCase(key))
-      else validate(schema.additionalProperties, field, `${name}.${key}`)
-    }
+    validateProperties(schema, value, name)
+  }
+}
+
+function validateProperties(schema: Schema, value: object, name: string): void {
+  for (const key of schema.required ?? []) if (!(key in value)) reject(`${name} must have ${camelCase(key)}`)
+  for (const [key, field] of Object.entries(value)) {
+    validate(schema.propertyNames, key, `a name in ${name}`)
+    if (schema.properties) validate(schema.properties[key], field, camelCase(key))
+    else validate(schema.additionalProperties, field, `${name}.${key}`)
   }
 }
