@@ -16,7 +16,6 @@ const EXEMPTIONS: readonly string[] = [
   'scripts/tidy/function-length-and-docstrings.ts',
   'scripts/tidy/source-file.ts',
   'sdk/javascript/src/transport/transport.ts',
-  'src/backup/archive-references.ts',
   'src/backup/recover/source-reader.ts',
   'src/backup/recover/topic-history.ts',
   'src/backup/track-deleted-topics.ts',
