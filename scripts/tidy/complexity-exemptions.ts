@@ -17,7 +17,6 @@ const EXEMPTIONS: readonly string[] = [
   'scripts/tidy/source-file.ts',
   'sdk/javascript/src/transport/transport.ts',
   'src/backup/recover/source-reader.ts',
-  'src/backup/recover/topic-history.ts',
   'src/backup/track-deleted-topics.ts',
   'src/base/protobuf.ts',
   'src/broker/api/admin/describe-topic-partitions.ts',

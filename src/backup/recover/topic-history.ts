@@ -62,7 +62,6 @@ export class TopicHistory {
    * Joins the sources of each partition. A resumed recovery passes the `forks` of its first run.
    * @throws StoreError
    */
-  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   static async open(
     options: ReadOptions,
     selected: SelectedBackups,
@@ -88,20 +87,12 @@ export class TopicHistory {
       for (const folder of newer.get(partition) ?? []) await join.continueWithFolder(folder)
       joins.push(join)
     }
-    if (joins.some(({ holes }) => holes.length > 0))
-      for await (const backup of selected.earlier()) {
-        // The offsets of a hole cannot be compared, and a rollback may have given them to other records.
-        if (!hasSameMetadataLog(backup, before!)) break
-        for (const entry of backup.partitions.filter((one) => one.topicId === topicId))
-          if ((await joins[entry.partition]?.fillHoles(backup, entry)) && backups[0] !== backup)
-            backups.unshift(backup)
-        if (joins.every(({ holes }) => holes.length === 0)) break
-      }
+    const earlier = await fillHolesFromEarlierBackups(joins, selected)
     const isAtBackup = timestampMax === before?.takenAtMs
     return new TopicHistory(
       options,
       views,
-      backups,
+      [...earlier, ...backups],
       joins.map((join) => join.finish(isAtBackup)),
     )
   }
@@ -138,6 +129,24 @@ function foldersAfter(view: BackupView, { takenAtMs }: BackupManifest, folders: 
     view.partitions[partition]?.archived?.source.index?.openFolder?.path === path
   const newer = folders.filter((folder) => folder.builtMs >= sinceMs && !isInView(folder))
   return groupBy(newer, ({ partition }) => partition)
+}
+
+/** Fills the holes of `joins` from the backups that precede `selected.before`. Resolves to those it used, oldest first. */
+async function fillHolesFromEarlierBackups(
+  joins: readonly PartitionJoin[],
+  selected: SelectedBackups,
+): Promise<BackupManifest[]> {
+  const hasHoles = () => joins.some(({ holes }) => holes.length > 0)
+  if (!hasHoles()) return []
+  const used = new Set<BackupManifest>()
+  for await (const backup of selected.earlier()) {
+    // The offsets of a hole cannot be compared, and a rollback may have given them to other records.
+    if (!hasSameMetadataLog(backup, selected.before!)) break
+    for (const entry of backup.partitions.filter(({ topicId }) => topicId === selected.topicId))
+      if (await joins[entry.partition]?.fillHoles(backup, entry)) used.add(backup)
+    if (!hasHoles()) break
+  }
+  return [...used].reverse()
 }
 
 /** Builds the history of one partition from its views, oldest first. It never mixes records from both sides of a rollback. */

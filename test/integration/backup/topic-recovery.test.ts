@@ -476,6 +476,24 @@ describe('a recovery from several sources', () => {
     })
   })
 
+  it('does not take the records of a missing object from a backup before a rollback', async () => {
+    const original = await Original.start({ ...TIERED, ...KEEP_LOCAL })
+    const { fixture } = original
+    const snapshot = await takeDiskSnapshot(fixture)
+    await fixture.write('old')
+    await original.backUp()
+    await rollBack(fixture, snapshot)
+    await fixture.alter(TIERED)
+    await fixture.archive('new')
+    await fixture.archive('b')
+    await original.backUp()
+    for (const key of (await fixture.store.recordKeys()).slice(0, -1)) await fixture.store.take(key)
+    expect(await original.recoverAll('--skip-missing')).toMatchObject({
+      values: ['b'],
+      partitions: [{ missing: [{ from: 0, to: 1, reason: 'archive' }] }],
+    })
+  })
+
   it('never joins the records from both sides of a rollback', async () => {
     const original = await Original.start({})
     const { fixture } = original
