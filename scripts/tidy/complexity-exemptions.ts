@@ -54,8 +54,6 @@ const EXEMPTIONS: readonly string[] = [
   'src/extensions/keyspace/lua/libraries/cmsgpack.ts',
   'src/extensions/keyspace/state/keyspace-machine.ts',
   'src/extensions/keyspace/store/key-store.slow.test.ts',
-  'src/extensions/keyspace/store/store-event.ts',
-  'src/extensions/keyspace/store/store-event.ts',
   'src/extensions/rate-limiter/checks/evaluate-check.ts',
   'src/extensions/rate-limiter/state/leader-limit-state.test.ts',
   'src/extensions/scheduler/cron/field-parser.ts',

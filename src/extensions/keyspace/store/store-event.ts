@@ -40,6 +40,10 @@ export const CHECKPOINT_FLAGS = { first: 1, last: 2 } as const
 /** Count, members. Does nothing if the key is missing. */
 const EDIT_SET = { add: 15, delete: 16 } as const
 
+function hasDeadlineField(code: number): boolean {
+  return (code >= PUT_STRING && code <= SET_ATTRIBUTES) || code === PUT_COLLECTION.set
+}
+
 const BUFFER_BYTES_MIN = 64 * 1024
 
 /** Packs changes of the store into one event. */
@@ -242,7 +246,6 @@ export class EventReader extends Reader implements EncodedEntry {
   readonly #text = this.buffer.latin1Slice(0, this.end)
 
   /** Applies the operations, without checking limits or deadlines. A flush replaces an entry of `tables`. */
-  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   applyTo(tables: EntryTable[], memory: MemoryPool): void {
     let table = tables[0]!
     for (let next = 0, count = 0; this.bytesLeft > 0; next++) {
@@ -250,16 +253,9 @@ export class EventReader extends Reader implements EncodedEntry {
         count = this.#prefetch(table)
         next = 0
       }
-      const code = this.int8()
-      this.keyStart = this.#skipString()
-      this.keyLength = this.position - this.keyStart
-      const hasDeadline = (code >= PUT_STRING && code <= SET_ATTRIBUTES) || code === PUT_COLLECTION.set
-      if (hasDeadline) this.deadlineMs = this.bool() ? this.float64() : NO_DEADLINE
-      if (code === PUT_STRING) {
-        this.valueStart = this.#skipString()
-        this.valueLength = this.position - this.valueStart
-        if (isInline(this.keyLength, this.valueLength) && table.trySetEncoded(this, hashes[next]!)) continue
-      }
+      const code = this.#readOperation()
+      const isInlineString = code === PUT_STRING && isInline(this.keyLength, this.valueLength)
+      if (isInlineString && table.trySetEncoded(this, hashes[next]!)) continue
       // The table copies the strings that it retains.
       const key = this.#text.slice(this.keyStart, this.keyStart + this.keyLength)
       // All keys of a user share the name string of the account.
@@ -268,19 +264,39 @@ export class EventReader extends Reader implements EncodedEntry {
       else if (code === FLUSH)
         table = tables[tables.indexOf(table)] = table.replaceWith(new EntryTable(memory, table.secret))
       else if (code === DELETE) table.set(key, undefined)
-      else if (hasDeadline) {
-        const value = code === SET_ATTRIBUTES ? table.get(key)?.value : this.#newValue(code)
-        if (value !== undefined) table.set(key, { value, deadlineMs: this.deadlineMs, owner: this.owner })
-      } else {
-        const entry = table.get(key)
-        if (typeof entry?.value !== 'object') this.#edit(code, undefined)
-        else {
-          const bytesBefore = entry.value.memoryBytes
-          this.#edit(code, entry.value)
-          table.charge(entry.owner, entry.value.memoryBytes - bytesBefore)
-        }
-      }
+      else if (hasDeadlineField(code)) this.#setEntry(table, code, key)
+      else this.#editEntry(table, code, key)
     }
+  }
+
+  /** Reads an operation into the `EncodedEntry` fields, and returns its code. `#edit` reads the elements, if any. */
+  #readOperation(): number {
+    const code = this.int8()
+    this.keyStart = this.#skipString()
+    this.keyLength = this.position - this.keyStart
+    if (hasDeadlineField(code)) this.deadlineMs = this.bool() ? this.float64() : NO_DEADLINE
+    if (code === PUT_STRING) {
+      this.valueStart = this.#skipString()
+      this.valueLength = this.position - this.valueStart
+    }
+    return code
+  }
+
+  #setEntry(table: EntryTable, code: number, key: ByteString): void {
+    const value = code === SET_ATTRIBUTES ? table.get(key)?.value : this.#newValue(code)
+    if (value !== undefined) table.set(key, { value, deadlineMs: this.deadlineMs, owner: this.owner })
+  }
+
+  /** Changes the elements of a collection, and charges its owner for the difference in memory. */
+  #editEntry(table: EntryTable, code: number, key: ByteString): void {
+    const entry = table.get(key)
+    if (typeof entry?.value !== 'object') {
+      this.#edit(code, undefined)
+      return
+    }
+    const bytesBefore = entry.value.memoryBytes
+    this.#edit(code, entry.value)
+    table.charge(entry.owner, entry.value.memoryBytes - bytesBefore)
   }
 
   #checkpointFlags(): number | null {
@@ -320,28 +336,44 @@ export class EventReader extends Reader implements EncodedEntry {
     return this.position - length
   }
 
-  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
+  /** Reads the rest of an operation on elements, also if there is no `target` to apply it to. */
   #edit(code: number, target: Value | undefined): void {
-    if (code === SET_FIELDS || code === DELETE_FIELD) {
-      for (let count = code === SET_FIELDS ? this.unsignedVarint() : 1; count > 0; count--) {
-        const field = this.#string()
-        const value = code === SET_FIELDS ? this.#string() : undefined
-        if (target instanceof Hash) target.set(field, value)
-      }
-    } else if (code === SPLICE_LIST || code === SPLICE_SORTED_SET) {
-      const start = this.unsignedVarint()
-      const deleteCount = this.unsignedVarint()
-      const members: ByteString[] = []
-      for (let count = this.unsignedVarint(); count > 0; count--) members.push(this.#string())
-      const scores = code === SPLICE_LIST ? [] : members.map(() => this.float64())
-      if (target instanceof List) target.splice(start, deleteCount, members)
-      else if (target instanceof SortedSet) target.splice(start, deleteCount, { members, scores })
-    } else if (code === EDIT_SET.add || code === EDIT_SET.delete) {
-      for (let count = this.unsignedVarint(); count > 0; count--) {
-        const member = this.#string()
-        if (target instanceof UnorderedSet) target[code === EDIT_SET.add ? 'add' : 'delete'](member)
-      }
-    } else throw new Error(`a keyspace event has the unknown operation ${code}`)
+    if (code === SET_FIELDS) this.#setFields(target)
+    else if (code === DELETE_FIELD) this.#deleteField(target)
+    else if (code === SPLICE_LIST || code === SPLICE_SORTED_SET) this.#splice(code, target)
+    else if (code === EDIT_SET.add) this.#editSet('add', target)
+    else if (code === EDIT_SET.delete) this.#editSet('delete', target)
+    else throw new Error(`a keyspace event has the unknown operation ${code}`)
+  }
+
+  #setFields(target: Value | undefined): void {
+    for (let count = this.unsignedVarint(); count > 0; count--) {
+      const field = this.#string()
+      const value = this.#string()
+      if (target instanceof Hash) target.set(field, value)
+    }
+  }
+
+  #deleteField(target: Value | undefined): void {
+    const field = this.#string()
+    if (target instanceof Hash) target.set(field, undefined)
+  }
+
+  #splice(code: number, target: Value | undefined): void {
+    const start = this.unsignedVarint()
+    const deleteCount = this.unsignedVarint()
+    const members: ByteString[] = []
+    for (let count = this.unsignedVarint(); count > 0; count--) members.push(this.#string())
+    const scores = code === SPLICE_LIST ? [] : members.map(() => this.float64())
+    if (target instanceof List) target.splice(start, deleteCount, members)
+    else if (target instanceof SortedSet) target.splice(start, deleteCount, { members, scores })
+  }
+
+  #editSet(action: keyof typeof EDIT_SET, target: Value | undefined): void {
+    for (let count = this.unsignedVarint(); count > 0; count--) {
+      const member = this.#string()
+      if (target instanceof UnorderedSet) target[action](member)
+    }
   }
 
   /** Returns a string that does not keep the event in memory. */
