@@ -50,7 +50,6 @@ const EXEMPTIONS: readonly string[] = [
   'src/extensions/counters/state/multi-cluster/contributions.test.ts',
   'src/extensions/jobs/state/job-enqueue.ts',
   'src/extensions/jobs/state/queue-store.ts',
-  'src/extensions/keyspace/commands/sorted-sets.ts',
   'src/extensions/keyspace/lua/libraries/cmsgpack.ts',
   'src/extensions/keyspace/state/keyspace-machine.ts',
   'src/extensions/keyspace/store/key-store.slow.test.ts',

@@ -65,6 +65,8 @@ function scoreReply(score: number | undefined, context: CommandContext): Reply {
   return score === undefined ? null : { double: formatScore(score, context) }
 }
 
+type AddFlags = ReturnType<typeof parseAddFlags>
+
 function parseAddFlags(args: Arguments) {
   const flags = { nx: false, xx: false, gt: false, lt: false, ch: false, incr: false, pairsStart: 2 }
   for (; ; flags.pairsStart++) {
@@ -86,31 +88,47 @@ function parsePairs(args: Arguments, start: number, context: CommandContext): [n
   return pairs
 }
 
-// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
-function add(args: Arguments, context: CommandContext): Reply {
-  const { nx, xx, gt, lt, ch, incr, pairsStart } = parseAddFlags(args)
-  const pairCount = (args.length - pairsStart) / 2
+/** Throws the error that Redis returns for a ZADD with these flags and this number of arguments, if any. */
+function validateAdd({ nx, xx, gt, lt, incr, pairsStart }: AddFlags, argumentCount: number): void {
+  const pairCount = (argumentCount - pairsStart) / 2
   if (pairCount === 0 || !Number.isInteger(pairCount)) throw SYNTAX_ERROR
   if (nx && xx) throw new CommandError('ERR XX and NX options at the same time are not compatible')
   if ((gt && lt) || (nx && (gt || lt)))
     throw new CommandError('ERR GT, LT, and/or NX options at the same time are not compatible')
   if (incr && pairCount > 1)
     throw new CommandError('ERR INCR option supports a single increment-element pair')
+}
+
+/** Returns the score that ZADD gives a member, or undefined if a flag excludes the member. */
+function newScoreOf(
+  { nx, xx, gt, lt, incr }: AddFlags,
+  old: number | undefined,
+  amount: number,
+): number | undefined {
+  if (old === undefined) return xx ? undefined : amount
+  if (nx) return undefined
+  const score = incr ? old + amount : amount
+  if (Number.isNaN(score)) throw new CommandError('ERR resulting score is not a number (NaN)')
+  if ((gt && score <= old) || (lt && score >= old)) return undefined
+  return score
+}
+
+function add(args: Arguments, context: CommandContext): Reply {
+  const flags = parseAddFlags(args)
+  validateAdd(flags, args.length)
   let count = 0
   let acceptedScore: number | undefined
-  for (const [amount, member] of parsePairs(args, pairsStart, context)) {
+  for (const [amount, member] of parsePairs(args, flags.pairsStart, context)) {
     const old = setOf(args, context)?.scoreOf(member)
-    if (old === undefined ? xx : nx) continue
-    const score = incr && old !== undefined ? old + amount : amount
-    if (Number.isNaN(score)) throw new CommandError('ERR resulting score is not a number (NaN)')
-    if (old !== undefined && ((gt && score <= old) || (lt && score >= old))) continue
+    const score = newScoreOf(flags, old, amount)
+    if (score === undefined) continue
     acceptedScore = score
     if (score === old) continue
     // Adding 0 converts -0 to 0, as Redis does in a small sorted set.
     context.store.setScore(args[1]!, member, score + 0)
-    if (ch || old === undefined) count++
+    if (flags.ch || old === undefined) count++
   }
-  return incr ? scoreReply(acceptedScore, context) : count
+  return flags.incr ? scoreReply(acceptedScore, context) : count
 }
 
 function getScores(args: Arguments, context: CommandContext): Reply[] {
