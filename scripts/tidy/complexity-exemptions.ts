@@ -48,7 +48,6 @@ const EXEMPTIONS: readonly string[] = [
   'src/console/lib/use-query.ts',
   'src/extensions/counters/state/counter-change-batch.ts',
   'src/extensions/counters/state/multi-cluster/contributions.test.ts',
-  'src/extensions/jobs/state/job-enqueue.ts',
   'src/extensions/jobs/state/queue-store.ts',
   'src/extensions/keyspace/lua/libraries/cmsgpack.ts',
   'src/extensions/keyspace/state/keyspace-machine.ts',

@@ -30,7 +30,6 @@ import {
 import { TEXTS_MAX } from './text-table.ts'
 
 /** Adds all of the jobs to a queue, or none of them. */
-// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export function enqueueJobs(
   store: QueueStore,
   queue: Queue,
@@ -45,59 +44,96 @@ export function enqueueJobs(
   }
   const texts = planTexts(queue, newJobs)
   if ('kind' in texts) return replyWith(requestId, texts)
-  const changes = new JobChanges(queue, context)
-  const firstNumber = store.reserveNumbers(queue, newJobs.length)
-  const addedById = new Map<string, Job[]>()
-  const added: Job[] = []
-  const ids: string[] = []
-  const duplicates: number[] = []
-  let otherBytes = texts.addedBytes
-  for (const [index, newJob] of newJobs.entries()) {
-    const { deduplicationId: id, debounces = false } = newJob
-    const hash = id === undefined ? null : queue.hasher.deduplicationId(id)
-    const nameId = texts.names?.get(TEXT_OF.names(newJob)) ?? 0
-    const holders =
-      hash === null ? [] : (addedById.get(`${nameId} ${id}`) ?? queue.jobs.findByHash(hash, nameId))
-    const holder = findHolder(holders, newJob, changes)
-    if (holder && !debounces) {
-      duplicates.push(index)
-      ids.push(jobIdOf(holder))
-      continue
-    }
-    const dependsOn = newJob.dependsOn?.length ? resolveIds(newJob.dependsOn, ids, changes) : undefined
-    if (typeof dependsOn === 'string')
-      return replyWith(requestId, jobRejection('invalid-dependency', dependsOn))
-    const text = payloadText(newJob, dependsOn)
-    const fresh = createJob(
-      queue,
-      newJob,
-      { number: firstNumber + index, nameId, hash, text, texts },
-      context,
-    )
-    const job = holder ? debounce(fresh, holder) : fresh
-    if (job.number !== fresh.number) duplicates.push(index)
-    else
-      for (const other of holders)
-        if (other !== holder)
-          changes.set({ ...(changes.get(other.number) ?? other), hash: null, isSuperseded: debounces })
-    changes.set(job)
-    // A batch stores only a job's last payload. A checkpoint would copy that once for each earlier one.
-    const earlier = holder ? added.indexOf(holder) : -1
-    const slot = earlier < 0 ? added.length : earlier
-    added[slot] = job
-    changes.values[slot] = { key: payloadKey(job), text }
-    if (dependsOn) changes.setDependencies(job.number, dependsOn.map(jobNumberOfId))
-    if (id !== undefined) addedById.set(`${nameId} ${id}`, [job])
-    ids.push(jobIdOf(job))
-    otherBytes += (dependsOn?.length ?? 0) * DEPENDENCY_BYTES
+  const batch = new EnqueueBatch(queue, texts, store.reserveNumbers(queue, newJobs.length), context)
+  for (const newJob of newJobs) {
+    const rejection = batch.add(newJob)
+    if (rejection !== null) return replyWith(requestId, rejection)
   }
+  const { added, ids, duplicates } = batch
+  const otherBytes = texts.addedBytes + batch.dependencyCount * DEPENDENCY_BYTES
   const rejection = added.length === 0 ? null : capacityRejection(store, queue, added, otherBytes)
   if (rejection !== null) return replyWith(requestId, rejection)
   queue.stats.counts.enqueued += ids.length - duplicates.length
   queue.stats.history.add('enqueued', ids.length - duplicates.length, context.wallMs)
-  const decision = changes.toDecision()
+  const decision = batch.changes.toDecision()
   const events = added.length === 0 ? [] : [...texts.events, ...decision.events]
   return { ...decision, events, replies: [{ requestId, reply: { kind: 'enqueued', ids, duplicates } }] }
+}
+
+/** Stages the jobs of one request in order, so that each can duplicate, replace or depend on an earlier one. */
+class EnqueueBatch {
+  readonly changes: JobChanges
+  /** The jobs to store. Their payloads have the same indexes in `changes.values`. */
+  readonly added: Job[] = []
+  /** The ID to return for each job of the request so far. */
+  readonly ids: string[] = []
+  /** The indexes in `ids` of the jobs that got the ID of an existing job. */
+  readonly duplicates: number[] = []
+  dependencyCount = 0
+  readonly #texts: PlannedTexts
+  readonly #firstNumber: number
+  readonly #context: ServiceContext
+  /** By name and deduplication ID, the latest job of this request. It hides those in the queue. */
+  readonly #addedById = new Map<string, Job[]>()
+
+  constructor(queue: Queue, texts: PlannedTexts, firstNumber: number, context: ServiceContext) {
+    this.changes = new JobChanges(queue, context)
+    this.#texts = texts
+    this.#firstNumber = firstNumber
+    this.#context = context
+  }
+
+  /** Stages the next job of the request, or returns why the whole request is rejected. */
+  add(newJob: NewJob): JobReply | null {
+    const { changes, ids } = this
+    const { queue } = changes
+    const { deduplicationId: id, debounces = false } = newJob
+    const index = ids.length
+    const texts = this.#texts
+    const hash = id === undefined ? null : queue.hasher.deduplicationId(id)
+    const nameId = texts.names?.get(TEXT_OF.names(newJob)) ?? 0
+    const holders =
+      hash === null ? [] : (this.#addedById.get(`${nameId} ${id}`) ?? queue.jobs.findByHash(hash, nameId))
+    const holder = findHolder(holders, newJob, changes)
+    if (holder && !debounces) {
+      this.duplicates.push(index)
+      ids.push(jobIdOf(holder))
+      return null
+    }
+    const dependsOn = newJob.dependsOn?.length ? resolveIds(newJob.dependsOn, ids, changes) : undefined
+    if (typeof dependsOn === 'string') return jobRejection('invalid-dependency', dependsOn)
+    const text = payloadText(newJob, dependsOn)
+    const number = this.#firstNumber + index
+    const fresh = createJob(queue, newJob, { number, nameId, hash, text, texts }, this.#context)
+    const job = holder ? debounce(fresh, holder) : fresh
+    if (job.number === number) this.#releaseDeduplicationId(holders, holder, debounces)
+    else this.duplicates.push(index)
+    this.#store(job, text, holder)
+    if (dependsOn) {
+      changes.setDependencies(job.number, dependsOn.map(jobNumberOfId))
+      this.dependencyCount += dependsOn.length
+    }
+    if (id !== undefined) this.#addedById.set(`${nameId} ${id}`, [job])
+    ids.push(jobIdOf(job))
+    return null
+  }
+
+  /** Takes a new job's deduplication ID from the older jobs, except for the running one that the new job follows. */
+  #releaseDeduplicationId(holders: readonly Job[], running: Job | undefined, isSuperseded: boolean): void {
+    const { changes } = this
+    for (const other of holders)
+      if (other !== running)
+        changes.set({ ...(changes.get(other.number) ?? other), hash: null, isSuperseded })
+  }
+
+  #store(job: Job, text: string, holder: Job | undefined): void {
+    this.changes.set(job)
+    // A batch stores only a job's last payload. A checkpoint would copy that once for each earlier one.
+    const earlier = holder ? this.added.indexOf(holder) : -1
+    const slot = earlier < 0 ? this.added.length : earlier
+    this.added[slot] = job
+    this.changes.values[slot] = { key: payloadKey(job), text }
+  }
 }
 
 /** Returns the job that a new job with the same name and deduplication ID duplicates, replaces or follows. */

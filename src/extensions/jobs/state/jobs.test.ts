@@ -878,3 +878,11 @@ it('leaves memory for idempotency keys however many reports have receipts', () =
   for (let count = 0; count < 500; count++) report('release', take())
   expect(memory.responses.freeBytes).toBeGreaterThanOrEqual(10_000)
 })
+
+it('reports a debounced job as a duplicate if it replaces one, but not if it follows a running one', () => {
+  const job = { deduplicationId: 'd', debounces: true }
+  const [first] = enqueue(job)
+  expect(fixture.execute(enqueueCommand(job))).toMatchObject({ ids: [first], duplicates: [0] })
+  take()
+  expect(fixture.execute(enqueueCommand(job, job))).toMatchObject({ duplicates: [1] })
+})

@@ -159,3 +159,12 @@ it.each(['oldest', 'newest'])(
     expect(lookups.mock.calls.length).toBeLessThan(5 * 200 * 10)
   },
 )
+
+it('rejects jobs whose dependencies do not fit into memory', () => {
+  startQueue(limitedMemory(100_000))
+  const dependsOn = enqueue(...many(50))
+  expect(fixture.execute(enqueueCommand(...many(30, { dependsOn })))).toMatchObject({
+    reason: 'too-many-jobs',
+  })
+  expect(enqueue(...many(30))).toHaveLength(30)
+})
