@@ -46,7 +46,6 @@ const EXEMPTIONS: readonly string[] = [
   'src/broker/share/share-fetch.ts',
   'src/cli/link/link-options.ts',
   'src/console/lib/use-query.ts',
-  'src/extensions/counters/state/counter-change-batch.ts',
   'src/extensions/counters/state/multi-cluster/contributions.test.ts',
   'src/extensions/jobs/state/queue-store.ts',
   'src/extensions/keyspace/lua/libraries/cmsgpack.ts',

@@ -165,46 +165,22 @@ export class CounterChangeBatch {
    * Stages one counter operation and returns its result. `atMs` is the time of the operation in Unix
    * milliseconds.
    */
-  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   stage(namespace: string, change: CounterChange, atMs: number): CounterChangeResult {
     const { name } = change
     const stored = this.#namespaces.get(namespace)
     this.#deleteIfExpired(namespace, stored, name, atMs)
-    const value = this.#valueOf(namespace, name)
-    if (change.kind === 'sketch-update' || change.kind === 'union') {
-      const result =
-        value === undefined ? this.stage(namespace, { kind: 'add', name, by: 0 }, atMs) : { value }
-      if ('error' in result) return result
-      // Rewrite the value so that a sketch update also restarts the counter's idle TTL.
-      if (stored?.hasTtl === true) this.#values.in(namespace).set(name, result.value)
-      const sketchResult =
-        change.kind === 'sketch-update'
-          ? this.#sketches.update(namespace, change)
-          : this.#sketches.merge(namespace, change)
-      const isDistinctCount = change.kind === 'union' || change.sketch === 'uniques'
-      if (isDistinctCount && 'value' in sketchResult) this.#auxiliary.addElements(stored, change)
-      return sketchResult
-    }
+    if (change.kind === 'add') return this.#increment(namespace, stored, change, atMs)
     if (change.kind === 'merge') return this.#merge(namespace, change, atMs)
-    if (change.kind === 'add') {
-      const result = this.#add(namespace, name, value, change.by)
-      if ('error' in result) return result
-      if (stored?.hasAuxiliaryState === true) this.#auxiliary.add(stored, change, value === undefined, atMs)
-      // A merge in this batch may have started the namespace's first contribution.
-      else if (this.#hasMerged && !change.isImported)
-        this.#auxiliary.parts.add(namespace, stored, name, change.by)
-      return result
-    }
+    if (change.kind === 'sketch-update' || change.kind === 'union')
+      return this.#updateSketch(namespace, stored, change, atMs)
+    // The other operations do not create a counter.
+    const value = this.#valueOf(namespace, name)
     if (value === undefined) return { error: 'not-found' }
     switch (change.kind) {
-      case 'get': {
-        if (change.returnsTtl === true) {
-          const expiresAtMs = this.#expirations.expirationMsOf(namespace, stored, name)
-          return { value: expiresAtMs === Number.POSITIVE_INFINITY ? -1 : expiresAtMs - atMs }
-        }
+      case 'get':
+        if (change.returnsTtl === true) return { value: this.#ttlMsOf(namespace, stored, name, atMs) }
         if (change.sketch === undefined) return { value }
         return { value, encoded: this.#sketches.encode(change.sketch, namespace, name) }
-      }
       case 'persist':
         return this.#expirations.persist(namespace, stored, name) ? { value: 1 } : { error: 'not-found' }
       case 'expire': {
@@ -218,6 +194,50 @@ export class CounterChangeBatch {
         this.#resetOrDelete(namespace, name, change.kind)
         return { value }
     }
+  }
+
+  #increment(
+    namespace: string,
+    stored: NamespaceState | undefined,
+    change: CounterDelta,
+    atMs: number,
+  ): CounterChangeResult {
+    const { name, by } = change
+    const value = this.#valueOf(namespace, name)
+    const result = this.#add(namespace, name, value, by)
+    if ('error' in result) return result
+    if (stored?.hasAuxiliaryState === true) this.#auxiliary.add(stored, change, value === undefined, atMs)
+    // A merge in this batch may have started the namespace's first contribution.
+    else if (this.#hasMerged && !change.isImported) this.#auxiliary.parts.add(namespace, stored, name, by)
+    return result
+  }
+
+  /** Creates the counter with the value 0 if it does not exist. */
+  #updateSketch(
+    namespace: string,
+    stored: NamespaceState | undefined,
+    change: SketchUpdate | SketchUnion,
+    atMs: number,
+  ): CounterChangeResult {
+    const { name } = change
+    const value = this.#valueOf(namespace, name)
+    const result = value === undefined ? this.stage(namespace, { kind: 'add', name, by: 0 }, atMs) : { value }
+    if ('error' in result) return result
+    // Rewrite the value so that a sketch update also restarts the counter's idle TTL.
+    if (stored?.hasTtl === true) this.#values.in(namespace).set(name, result.value)
+    const sketchResult =
+      change.kind === 'sketch-update'
+        ? this.#sketches.update(namespace, change)
+        : this.#sketches.merge(namespace, change)
+    const isDistinctCount = change.kind === 'union' || change.sketch === 'uniques'
+    if (isDistinctCount && 'value' in sketchResult) this.#auxiliary.addElements(stored, change)
+    return sketchResult
+  }
+
+  /** Returns -1 if the counter never expires. */
+  #ttlMsOf(namespace: string, stored: NamespaceState | undefined, name: string, nowMs: number): number {
+    const expiresAtMs = this.#expirations.expirationMsOf(namespace, stored, name)
+    return expiresAtMs === Number.POSITIVE_INFINITY ? -1 : expiresAtMs - nowMs
   }
 
   #resetOrDelete(namespace: string, name: string, kind: 'reset' | 'delete'): void {
