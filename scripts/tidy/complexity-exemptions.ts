@@ -33,7 +33,6 @@ const EXEMPTIONS: readonly string[] = [
   'src/broker/erasure/erasure-preview.ts',
   'src/broker/erasure/erasure-progress.ts',
   'src/broker/metadata/planning/topic-changes.ts',
-  'src/broker/mirror/control/acl-plan.ts',
   'src/broker/mirror/control/erasure-sync.ts',
   'src/broker/mirror/control/erasure-sync.ts',
   'src/broker/mirror/control/link-definition.ts',

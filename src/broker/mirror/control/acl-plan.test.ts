@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../test/support/data/seeded-random.ts'
+import { runSteps } from '../../../base/time-slice.ts'
 import type { Link } from '../../../model/broker/link.ts'
 import type { AclOperation } from '../../../security/acl/acl-binding.ts'
-import { AclPlanner, type LocalAccess, type Target } from './acl-plan.ts'
+import { AclPlanner, type LocalAccess, markerOf, readLocalAccess, type Target } from './acl-plan.ts'
 import { RULES_MAX, type Rule } from './acl-rules.ts'
 import { parseSourceAcl, type SourceAcl } from './source-acls.ts'
 
@@ -162,4 +163,28 @@ it.each([
   const resource = { resourceType: 2, resourceName: 't', patternType: 3 }
   const acl = { ...resource, principal: 'User:a', host: '*', operation: 3, permissionType: 3, ...fields }
   expect(parseSourceAcl(acl, acl, 'kafka')).toMatchObject(expected)
+})
+
+it("separates a link's copies and roles from those of users and other links", () => {
+  const link = { name: 'l', sourceClusterId: 'c' } as Link
+  const own = markerOf(link)
+  const foreign = markerOf({ ...link, name: 'other' })
+  const entry = (name: string, field: string, value: string) => [name, new Map([[field, value]])] as const
+  const rules = new Map([
+    entry('topic|literal|User:ann|*|t', 'allow|read', own),
+    entry('topic|literal|Pending:User:ann|*|t', 'allow|write', own),
+    entry('topic|literal|User:bob|*|t', 'allow|read', ''),
+    entry('topic|literal|Pending:User:eve|*|t', 'allow|write', foreign),
+    entry('cluster|literal|Role:admin@l|*|kafka-cluster', 'allow|alter', ''),
+  ])
+  const roles = new Map([
+    entry('user|ann', 'r@l', own),
+    entry('role|r@l', 'exists', own),
+    entry('role|local@l', 'exists', ''),
+  ])
+  const local = runSteps(readLocalAccess({ entries: (table) => (table === 'rules' ? rules : roles) }, link))
+  expect(local.copies.topic.get('t')!.map(textOf)).toEqual(['allow read ann', 'pending write ann'])
+  expect(local.others.map(textOf)).toEqual(['allow read bob'])
+  expect([...local.roles]).toEqual([['r@l', ['ann']]])
+  expect([...local.otherPrincipals]).toEqual(['User:bob', 'Pending:User:eve', 'Role:admin@l', 'Role:local@l'])
 })

@@ -82,33 +82,57 @@ export function markerOf({ name, sourceClusterId }: Link): string {
 }
 
 /** Scans the security tables. Outside a task of `LinkSync.changes`, only the copies of promoted topics are stable. */
-// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 export function* readLocalAccess(tables: Pick<SecurityStore, 'entries'>, link: Link): Steps<LocalAccess> {
   const marker = markerOf(link)
-  const copies = { topic: new Map<string, Rule[]>(), group: new Map<string, Rule[]>() }
-  const others: AclBinding[] = []
-  const otherPrincipals = new Set<string>()
+  const access: CollectedAccess = {
+    copies: { topic: new Map(), group: new Map() },
+    others: [],
+    roles: new Map(),
+    otherPrincipals: new Set(),
+  }
   for (const [entryName, fields] of tables.entries('rules')) {
     const subject = parseAclEntryName(entryName)
     for (const [field, value] of fields) {
       const action = parseAclFieldName(field)
-      if (subject === null || action === null) continue
-      const { type, name, principal, host } = subject
-      if (value !== marker) otherPrincipals.add(principal)
-      if (type !== 'topic' && type !== 'group') continue
-      const isPending = principal.startsWith(PENDING_PREFIX)
-      const rule = {
-        ...action,
-        principal: principal.slice(isPending ? PENDING_PREFIX.length : 0),
-        host,
-        isPending,
-      }
-      if (value === marker) getOrCreate(copies[type], name, () => []).push(rule)
-      else if (!isPending) others.push({ ...subject, ...action })
+      if (subject !== null && action !== null) collectAcl(access, { ...subject, ...action }, value === marker)
     }
     yield
   }
-  const roles = new Map<string, string[]>()
+  yield* collectRoles(access, tables, marker)
+  return access
+}
+
+/** A `LocalAccess` during the scan. */
+interface CollectedAccess extends LocalAccess {
+  readonly copies: Record<Target['type'], Map<string, Rule[]>>
+  readonly others: AclBinding[]
+  readonly roles: Map<string, string[]>
+  readonly otherPrincipals: Set<string>
+}
+
+function collectAcl(access: CollectedAccess, acl: AclBinding, isCopy: boolean): void {
+  const { type, name, permission, operation, host } = acl
+  if (!isCopy) access.otherPrincipals.add(acl.principal)
+  if (type !== 'topic' && type !== 'group') return
+  const isPending = acl.principal.startsWith(PENDING_PREFIX)
+  if (isCopy) {
+    const principal = isPending ? acl.principal.slice(PENDING_PREFIX.length) : acl.principal
+    getOrCreate(access.copies[type], name, () => []).push({
+      permission,
+      operation,
+      principal,
+      host,
+      isPending,
+    })
+  } else if (!isPending) access.others.push(acl)
+}
+
+/** Scans the table twice, because the entry of a member can precede that of its role. */
+function* collectRoles(
+  { roles, otherPrincipals }: CollectedAccess,
+  tables: Pick<SecurityStore, 'entries'>,
+  marker: string,
+): Steps<void> {
   for (const [entryName, fields] of tables.entries('role')) {
     const role = parseRoleEntryName(entryName)
     if (role !== null && [...fields.values()].includes(marker)) roles.set(role, [])
@@ -120,7 +144,6 @@ export function* readLocalAccess(tables: Pick<SecurityStore, 'entries'>, link: L
     if (user !== null) for (const role of fields.keys()) roles.get(role)?.push(user)
     yield
   }
-  return { copies, others, roles, otherPrincipals }
 }
 
 /**
