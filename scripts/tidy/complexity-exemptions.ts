@@ -37,8 +37,6 @@ const EXEMPTIONS: readonly string[] = [
   'src/broker/mirror/control/erasure-sync.ts',
   'src/broker/mirror/control/link-definition.ts',
   'src/broker/mirror/control/source-topics.ts',
-  'src/broker/mirror/fetch/compare-logs.ts',
-  'src/broker/mirror/fetch/compare-logs.ts',
   'src/broker/mirror/fetch/source-link.ts',
   'src/broker/partition/fencing-token-validator.ts',
   'src/broker/peers/network-faults.slow.test.ts',

@@ -77,6 +77,7 @@ it.each<[string, (Entry | undefined)[], (Entry | undefined)[], Partial<Compariso
     /another record at offset 1/,
   ],
   ['an extra record without a key', [null], [[null, 'v']], { isCompacted: false }, /no record at offset 0/],
+  ['a record without a key that compaction has removed', [[null, 'v']], [null], {}, null],
   ['an erased record', [OLD], [null], { isExcepted: () => true, isCompacted: false }, null],
   ['a record below the start', [null, ['other', 'v']], [OLD, ['other', 'v']], { startOffset: () => 1 }, null],
 ])('compares %s', async (_, source, mirror, fields, expected) => {
@@ -108,6 +109,13 @@ it.each<[string, Entry[], Entry[], boolean, object | null]>([
     'a key whose tombstone can have been purged',
     [OLD!],
     [null, null, ['other', 'v']],
+    true,
+    { isExcused: true },
+  ],
+  [
+    'a key whose tombstone the source can have purged',
+    [null, null, ['other', 'v']],
+    [OLD!],
     true,
     { isExcused: true },
   ],
@@ -178,6 +186,17 @@ it.each<[string, Entry[], Entry[]]>([
 ])('allows a tombstone after an excepted record, which the %s has purged', async (_, source, mirror) => {
   const isExcepted = ({ offset }: { offset: number }) => offset === 0
   expect(await compare(source, mirror, { isExcepted })).toBeNull()
+})
+
+it('allows an excepted value for a key that both logs had deleted', async () => {
+  const isExcepted = ({ offset }: { offset: number }) => offset === 2
+  expect(await compare([OLD!, TOMBSTONE!, NEW!], [null, TOMBSTONE!, null], { isExcepted })).toBeNull()
+})
+
+it('ignores a record that expires in the mirror after it was read from the source', async () => {
+  let readCount = 0
+  const startOffset = () => (readCount++ === 0 ? 0 : 1)
+  expect(await compare([OLD!, NEW!], [null, NEW!], { startOffset, isCompacted: false })).toBeNull()
 })
 
 it('finds a key that one log has written again after an excepted record', async () => {

@@ -77,6 +77,8 @@ interface Findings {
   readonly compactedSince: Set<ComparedLog>
 }
 
+type Side = 'source' | 'mirror'
+
 /** A share ends early if both logs have a record at one offset and those differ, or if it has too many keys. */
 type ShareResult = Difference | null | typeof TABLE_FULL
 
@@ -98,6 +100,15 @@ function isEqual(state: number): boolean {
 /** Returns the latest record of a key in a log that lacks an excepted record. */
 const afterExcepted = (before: number, latest: number) =>
   latest === SHARED && (before === DELETED || before === EXCEPTED) ? EXCEPTED : latest
+/** Returns a key's state after a record. `absentFrom` is the log that lacks the record, or null if both have it. */
+function stateAfter(state: number, record: RecordCursor, absentFrom: Side | null, isShared: boolean): number {
+  const pass = state >> 4
+  const latest = record.valueLength < 0 ? DELETED : isShared ? SHARED : OWN
+  if (absentFrom === null) return stateOf(pass, latest, latest)
+  const before = absentFrom === 'mirror' ? mirrorOf(state) : sourceOf(state)
+  const without = isShared ? afterExcepted(before, latest) : before
+  return absentFrom === 'mirror' ? stateOf(pass, without, latest) : stateOf(pass, latest, without)
+}
 const TABLE_FULL = Symbol('the table is full')
 
 /**
@@ -222,55 +233,67 @@ class ShareComparison {
   }
 
   /** Visits the records below `#endOffset` in order. */
-  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   async #merge(source: RecordStream, mirror: RecordStream): Promise<ShareResult> {
     const end = this.#endOffset
     for (;;) {
       if (this.#timeSlice.isExpired) await this.#yield()
-      const behind = source.needsBatch(end) ? source : mirror.needsBatch(end) ? mirror : null
       // Equal batches need no decompression, unless they could settle a doubtful key.
-      if (behind === null && this.#states === null && isSameBytes(source.batch, mirror.batch)) {
+      if (this.#states === null && isSameBytes(source.batch, mirror.batch)) {
         source.batch = mirror.batch = null
         continue
       }
-      const unready = behind ?? (source.batch !== null ? source : mirror.batch !== null ? mirror : null)
+      const unready = nextToStep(source, mirror, end)
       if (unready !== null) {
         await unready.step()
         continue
       }
       const offset = Math.min(source.offset, mirror.offset)
       if (offset >= end) return null
-      const theirs = source.offset === offset ? source.record : null
-      const ours = mirror.offset === offset ? mirror.record : null
-      const result =
-        offset < Math.max(source.startOffset, mirror.startOffset) ? null : this.#visit(theirs, ours)
+      const result = this.#visitOffset(offset, source, mirror)
       if (result !== null) return result
-      if (theirs !== null) source.advance()
-      if (ours !== null) mirror.advance()
     }
   }
 
-  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
+  /** Compares what the logs have at the lowest offset that either has a record for, and moves beyond it. */
+  #visitOffset(offset: number, source: RecordStream, mirror: RecordStream): ShareResult {
+    const theirs = source.offset === offset ? source.record : null
+    const ours = mirror.offset === offset ? mirror.record : null
+    const isRetained = offset >= Math.max(source.startOffset, mirror.startOffset)
+    const result = isRetained ? this.#visit(theirs, ours) : null
+    if (result !== null) return result
+    if (theirs !== null) source.advance()
+    if (ours !== null) mirror.advance()
+    return null
+  }
+
+  /** Compares the source's record at an offset with the mirror's. At most one of them is null. */
   #visit(theirs: RecordCursor | null, ours: RecordCursor | null): ShareResult {
+    if (theirs === null) return this.#visitLoneRecord(ours!, 'source')
+    if (ours === null) return this.#visitLoneRecord(theirs, 'mirror')
+    if (!isSameRecord(theirs, ours))
+      return { reason: `the source has another record at offset ${theirs.offset}`, gaps: null }
+    return this.#updateKey(theirs, null, true)
+  }
+
+  /** Visits a record that one log lacks. If compaction can explain that, the later records of its key decide. */
+  #visitLoneRecord(record: RecordCursor, absentFrom: Side): ShareResult {
     const { isCompacted, ends, isExcepted } = this.#comparison
-    const record = (theirs ?? ours)!
-    if (theirs !== null && ours !== null && !isSameRecord(theirs, ours))
-      return { reason: `the source has another record at offset ${record.offset}`, gaps: null }
     // After the switch, the link no longer learns what the source erases.
-    const isErasedSince = theirs === null && ends !== undefined && !isCompacted
+    const isErasedSince = absentFrom === 'source' && ends !== undefined && !isCompacted
     // An excepted record counts as if both logs had it.
-    const isShared = (theirs !== null && ours !== null) || isErasedSince || isExcepted(record)
-    if (isShared && this.#states === null) return null
-    if (!isShared && ours === null && !isCompacted)
-      return this.#recordGap('the mirror lacks the record', record.offset)
-    if (record.keyLength < 0)
-      return isShared || isCompacted ? null : this.#recordGap('the source has no record', record.offset)
-    const { bytes, keyPosition, keyLength } = record
-    if (this.#divisor > 1) {
-      this.#hash.hash(bytes, keyPosition, keyLength)
-      // The table places a key by another word of the hash.
-      if ((this.#hash.b >>> 0) % this.#divisor !== this.#remainder) return null
+    const isShared = isErasedSince || isExcepted(record)
+    if (!isShared && !isCompacted) {
+      if (absentFrom === 'mirror') return this.#recordGap('the mirror lacks the record', record.offset)
+      if (record.keyLength < 0) return this.#recordGap('the source has no record', record.offset)
     }
+    return this.#updateKey(record, absentFrom, isShared)
+  }
+
+  /** Applies a record to the state of its key, if that is doubtful or becomes so. */
+  #updateKey(record: RecordCursor, absentFrom: Side | null, isShared: boolean): ShareResult {
+    if (isShared && this.#states === null) return null
+    const { bytes, keyPosition, keyLength } = record
+    if (keyLength < 0 || !this.#isInShare(record)) return null
     this.#states ??= new OffsetMap({
       baseOffset: 0,
       // The logs can grow, but only by dense records.
@@ -283,15 +306,19 @@ class ShareComparison {
     // The last pass visits only the keys that the others have found to differ.
     if (this.#pass === PASSES_MAX - 1 && !isShared) {
       this.#recordGap(null, record.offset)
-      this.#findings.lacking.add(ours === null ? this.#comparison.mirror : this.#comparison.source)
+      this.#findings.lacking.add(this.#comparison[absentFrom!])
     }
-    const latest = record.valueLength < 0 ? DELETED : isShared ? SHARED : OWN
-    const lacking = ours === null ? mirrorOf(state) : sourceOf(state)
-    const without = isShared ? afterExcepted(lacking, latest) : lacking
-    const next = stateOf(this.#pass, ours === null ? without : latest, theirs === null ? without : latest)
+    const next = stateAfter(state, record, absentFrom, isShared)
     this.#unequalCount += Number(isEqual(state)) - Number(isEqual(next))
     assert(this.#unequalCount >= 0, 'a key must be unequal before it becomes equal')
     return this.#states.put(bytes, keyPosition, keyLength, next) ? null : TABLE_FULL
+  }
+
+  #isInShare({ bytes, keyPosition, keyLength }: RecordCursor): boolean {
+    if (this.#divisor === 1) return true
+    this.#hash.hash(bytes, keyPosition, keyLength)
+    // The table places a key by another word of the hash.
+    return (this.#hash.b >>> 0) % this.#divisor === this.#remainder
   }
 
   /** Returns the state of a key before a record, or null if this pass ignores the key. `stored` is -1 for a new key. */
@@ -301,6 +328,17 @@ class ShareComparison {
     if (this.#pass === 0) return isShared ? null : stateOf(0, SHARED, SHARED)
     return stored >> 4 === this.#pass - 1 && !isEqual(stored) ? stateOf(this.#pass, DELETED, DELETED) : null
   }
+}
+
+/**
+ * Returns the stream that needs a step before the next record is known, or null. Both streams load a batch before either
+ * opens one, so that equal batches can be skipped.
+ */
+function nextToStep(source: RecordStream, mirror: RecordStream, endOffset: number): RecordStream | null {
+  if (source.needsBatch(endOffset)) return source
+  if (mirror.needsBatch(endOffset)) return mirror
+  if (source.batch !== null) return source
+  return mirror.batch !== null ? mirror : null
 }
 
 /** Compares two batches, except for their leader epochs. */
