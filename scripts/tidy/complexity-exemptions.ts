@@ -31,7 +31,6 @@ const EXEMPTIONS: readonly string[] = [
   'src/broker/coordinator/transactions/transaction-model.test.ts',
   'src/broker/encryption/reencryptor.ts',
   'src/broker/erasure/erasure-preview.ts',
-  'src/broker/erasure/erasure-progress.ts',
   'src/broker/metadata/planning/topic-changes.ts',
   'src/broker/mirror/control/erasure-sync.ts',
   'src/broker/mirror/control/erasure-sync.ts',

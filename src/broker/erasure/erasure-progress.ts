@@ -45,6 +45,9 @@ export interface CopyStatus {
   readonly reason?: string | undefined
 }
 
+/** The fields of a copy that belongs to no partition and no broker. */
+const CLUSTER_WIDE = { topic: null, partition: null, brokerId: null } as const
+
 /** The copies that one broker has erased for one request. */
 interface BrokerReport {
   /** Changes if the broker has restarted, or has had to erase a copy again. */
@@ -54,6 +57,9 @@ interface BrokerReport {
   readonly done: readonly (readonly [kind: string, topic: number, partitions: readonly number[]])[]
   readonly obstacles: readonly (CopyObstacle & { readonly kind: string })[]
 }
+
+/** The report of each registered broker, or null if it did not send one. */
+type Reports = ReadonlyMap<number, BrokerReport | null>
 
 const isReport = objectOf<BrokerReport>({
   token: boundedString(100),
@@ -93,7 +99,6 @@ export class ErasureProgress {
    * Returns the state of every copy. A broker that does not respond has erased nothing. If two consecutive calls return the
    * same token and only done copies, all copies were done at one instant, so none can have brought records back.
    */
-  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   async collect(erasure: StoredErasure): Promise<{ copies: CopyStatus[]; token: string }> {
     const { image } = this.#context.metadata
     const reports = new Map(
@@ -101,56 +106,45 @@ export class ErasureProgress {
         Array.from(image.brokers.keys(), async (id) => [id, await this.#request(id, erasure)] as const),
       ),
     )
-    const doneOn = new Map<string, number[]>()
-    for (const [brokerId, report] of reports)
-      for (const [kind, topic, partitions] of report?.done ?? [])
-        for (const partition of partitions)
-          getOrCreate(doneOn, `${kind} ${topic} ${partition}`, () => []).push(brokerId)
-    const copies = Array.from(
-      image.brokers.keys(),
-      (brokerId): CopyStatus => ({
-        kind: 'disk',
-        topic: null,
-        partition: null,
-        brokerId,
-        isDone: reports.get(brokerId)?.isDiskDone === true,
-      }),
-    )
-    for (const {
-      worker: { kind, scope },
-      position,
-      topic,
-      count,
-    } of this.#scopesOf(erasure))
-      for (const partition of topic.partitions.slice(0, count)) {
-        const copy = { kind, topic: topic.name, partition: partition.index }
-        const done = doneOn.get(`${kind} ${position} ${partition.index}`) ?? []
-        if (scope === 'leader') copies.push({ ...copy, brokerId: null, isDone: done.length > 0 })
-        else
-          for (const brokerId of new Set(retainedReplicas(partition).map(nodeOfReplica)))
-            if (image.brokers.has(brokerId))
-              copies.push({ ...copy, brokerId, isDone: done.includes(brokerId) })
-      }
-    const isDone = areServicesDone(this.#context, erasure)
-    if (isDone !== null)
-      copies.push({ kind: 'services', topic: null, partition: null, brokerId: null, isDone })
-    for (const report of reports.values())
-      for (const obstacle of report?.obstacles.filter(({ kind }) => kind === 'services') ?? [])
-        copies.push({ ...obstacle, brokerId: null, isDone: false })
-    for (const worker of this.#workers)
-      for (const copy of worker.unledCopies?.(erasure) ?? [])
-        copies.push({ ...copy, kind: worker.kind, brokerId: null })
+    const copies = [
+      ...Array.from(image.brokers.keys(), (brokerId) => diskCopyOf(brokerId, reports)),
+      ...this.#partitionCopies(erasure, reports),
+      ...this.#serviceCopies(erasure, reports),
+      ...this.#unledCopies(erasure),
+    ]
     if (this.#mayCoverInvalidArchive(erasure))
-      copies.push({
-        kind: 'archive',
-        topic: null,
-        partition: null,
-        brokerId: null,
-        isDone: false,
-        reason: INVALID_STATE,
-      })
+      copies.push({ kind: 'archive', ...CLUSTER_WIDE, isDone: false, reason: INVALID_STATE })
     const token = JSON.stringify(Array.from(reports, ([id, report]) => [id, report?.token]))
     return { copies: withReasons(copies, reports), token }
+  }
+
+  /** Yields each worker's copies of each partition: one that any leader can erase, or one for each replica. */
+  *#partitionCopies(erasure: StoredErasure, reports: Reports): Generator<CopyStatus> {
+    const { brokers } = this.#context.metadata.image
+    const doneOn = brokersByDoneCopy(reports)
+    for (const { worker, position, topic, count } of this.#scopesOf(erasure))
+      for (const partition of topic.partitions.slice(0, count)) {
+        const copy = { kind: worker.kind, topic: topic.name, partition: partition.index }
+        const done = doneOn.get(`${worker.kind} ${position} ${partition.index}`) ?? []
+        if (worker.scope === 'leader') yield { ...copy, brokerId: null, isDone: done.length > 0 }
+        else
+          for (const brokerId of new Set(retainedReplicas(partition).map(nodeOfReplica)))
+            if (brokers.has(brokerId)) yield { ...copy, brokerId, isDone: done.includes(brokerId) }
+      }
+  }
+
+  *#serviceCopies(erasure: StoredErasure, reports: Reports): Generator<CopyStatus> {
+    const isDone = areServicesDone(this.#context, erasure)
+    if (isDone !== null) yield { kind: 'services', ...CLUSTER_WIDE, isDone }
+    for (const report of reports.values())
+      for (const obstacle of report?.obstacles ?? [])
+        if (obstacle.kind === 'services') yield { ...obstacle, brokerId: null, isDone: false }
+  }
+
+  *#unledCopies(erasure: StoredErasure): Generator<CopyStatus> {
+    for (const worker of this.#workers)
+      for (const copy of worker.unledCopies?.(erasure) ?? [])
+        yield { ...copy, kind: worker.kind, brokerId: null }
   }
 
   /** A request selects a deleted topic by the name in its archive state. If that state is invalid, any request can be meant. */
@@ -260,11 +254,23 @@ export class ErasureProgress {
   }
 }
 
+function diskCopyOf(brokerId: number, reports: Reports): CopyStatus {
+  const isDone = reports.get(brokerId)?.isDiskDone === true
+  return { kind: 'disk', topic: null, partition: null, brokerId, isDone }
+}
+
+/** Returns the brokers that have erased each copy, by `KIND TOPIC PARTITION`. See `BrokerReport.done`. */
+function brokersByDoneCopy(reports: Reports): Map<string, number[]> {
+  const doneOn = new Map<string, number[]>()
+  for (const [brokerId, report] of reports)
+    for (const [kind, topic, partitions] of report?.done ?? [])
+      for (const partition of partitions)
+        getOrCreate(doneOn, `${kind} ${topic} ${partition}`, () => []).push(brokerId)
+  return doneOn
+}
+
 /** Adds to each pending copy what its broker has reported about it. A copy without a broker takes any broker's report. */
-function withReasons(
-  copies: readonly CopyStatus[],
-  reports: ReadonlyMap<number, BrokerReport | null>,
-): CopyStatus[] {
+function withReasons(copies: readonly CopyStatus[], reports: Reports): CopyStatus[] {
   const reasons = new Map<string, string>()
   for (const [brokerId, report] of reports)
     for (const { kind, topic, partition, reason } of report?.obstacles ?? [])
