@@ -86,6 +86,20 @@ const LOGGED_SYNC_BYTES = 262144
  * A small write is also passed to the `WriteAheadLog`, if that admits it. It is then durable without an fsync of its own,
  * as soon as both the write and the WAL's round have finished.
  *
+ * Four end offsets track a batch after it leaves the queue. Each covers the batches below it:
+ *
+ * - `writtenEnd`: the write to the segment has finished. The batches survive a crash of the process, but not a power loss.
+ * - `durableEnd`: the batches are written, and fsynced in the segment or in the WAL. `flush` waits for this offset.
+ * - `#walAcceptedEnd`: the WAL has accepted a copy. These batches need no fsync of the segment to become durable.
+ * - `#walDurableEnd`: the WAL has fsynced that copy.
+ *
+ * `durableEnd <= writtenEnd` and `#walDurableEnd <= #walAcceptedEnd` always hold. The two pairs have no fixed order: the
+ * WAL's offsets lead if a round finishes before the segment write, and lag while writes bypass the WAL. A truncation, a failed
+ * round or a full disk resets both to -1, so that the segment's own fsync covers whatever is not durable yet.
+ *
+ * An fsync raises `durableEnd` only to the `writtenEnd` at its start, because it may miss a later write. For a logged write,
+ * whichever of `#writeGroup` and `onLogged` finishes last raises it.
+ *
  * The order of steps is safe against a crash between any two of them:
  *
  * 1. The WAL gets a write only if all earlier bytes of the segment, and the file's name, are synced or in the WAL. A replay
