@@ -4,9 +4,22 @@ import { join } from 'node:path'
 import { run } from '../../test/support/runtime/child-process.ts'
 import { benchCache } from './kafka.ts'
 
-const directory = join(benchCache, 'librdkafka')
+/** Rename this directory if you change `PACING`, so that the program is built again. */
+const directory = join(benchCache, 'librdkafka-paced')
 const program = join(directory, 'rdkafka_performance')
 const STEP_MS = 300_000
+const SOURCE_FILE = 'examples/rdkafka_performance.c'
+
+/**
+ * The branch that we add in front of the tool's own pacing, for latency loads of up to 1,000 records/s. The tool
+ * busy-waits for a whole interval after each send. That takes one core from the brokers and misses the rate, so the
+ * tool itself could saturate a run. This branch sleeps, and keeps to a schedule.
+ */
+const PACING = `if (latency_mode && rate_sleep >= 1000) {
+  rd_ts_t due = cnt.t_start + (rd_ts_t)cnt.msgs * rate_sleep;
+  do rd_kafka_poll(rk, due > rd_clock() ? 1 : 0);
+  while (due > rd_clock());
+} else `
 
 /**
  * Builds rdkafka_performance from Debian's source package against the installed librdkafka. Uses private apt
@@ -59,7 +72,10 @@ async function fetchSource(): Promise<void> {
 
 async function build(library: string): Promise<void> {
   const source = join(directory, 'source')
+  const parts = (await readFile(join(source, SOURCE_FILE), 'utf8')).split(/(?=if \(rate_sleep\) \{)/)
+  if (parts.length !== 2) throw new Error(`the pacing of the producer was not found in ${SOURCE_FILE}`)
+  await writeFile(join(source, SOURCE_FILE), parts.join(PACING))
   await run('./configure', [], { timeoutMs: STEP_MS, directory: source })
-  const arguments_ = ['-O2', '-w', '-Isrc', '-I.', 'examples/rdkafka_performance.c', '-o', program, library]
+  const arguments_ = ['-O2', '-w', '-Isrc', '-I.', SOURCE_FILE, '-o', program, library]
   await run('gcc', [...arguments_, '-lm', '-lpthread'], { timeoutMs: STEP_MS, directory: source })
 }
