@@ -1,7 +1,8 @@
 import { sumBy } from '../src/base/collections.ts'
-import { comparedRows, type MeasuredRow, worseByPercent } from './report/comparison.ts'
+import { comparedRows, isLost, type MeasuredRow, worseByPercent } from './report/comparison.ts'
+import { isComparable } from './report/performance-targets.ts'
 import { COMPARISONS } from './report/published-rows.ts'
-import { formatSamples } from './report/table.ts'
+import { formatSide } from './report/table.ts'
 import { Samples } from './suites/measurement-collector.ts'
 import type { Plan, Suite } from './suites/suite.ts'
 import type { Contender } from './systems/broker-under-test.ts'
@@ -32,25 +33,22 @@ export async function compareWithBaseline(
     ? measure({ ...plan, theirs: baseline }, suite)
     : measureInTurns(plan, suite, baseline))
   // The row for Kafka with fsync has no figures of the baseline.
-  const compared = rows.filter(({ theirs }) => theirs.length > 0)
+  const compared = rows.filter(({ theirs, skipReasons }) => theirs.length > 0 || skipReasons !== undefined)
   return compared.map((row) => {
-    const percent = worseByPercent(row)
-    const figures = [formatSamples(row.ours), formatSamples(row.theirs), `${percent.toFixed(1)} %`]
+    const change = isComparable(row) ? [`${worseByPercent(row).toFixed(1)} %`, pairedChange(row)] : ['-', '']
     return {
-      cells: [row.label, row.unit, ...figures, pairedChange(row)],
-      isRegression: percent > REGRESSION_PERCENT,
+      cells: [row.label, row.unit, formatSide(row, 'ours'), formatSide(row, 'theirs'), ...change],
+      isRegression: isLost(row, REGRESSION_PERCENT),
     }
   })
 }
 
 async function measure(plan: Plan, suite: Suite): Promise<MeasuredRow[]> {
   const results = [{ suite: suite.name, ...(await suite.run(plan)) }]
-  return COMPARISONS.flatMap((comparison) =>
-    comparedRows({ ...comparison, reference: null }, results).map((row) => ({
-      ...row,
-      label: `${comparison.heading}: ${row.label}`,
-    })),
-  )
+  return COMPARISONS.flatMap(({ heading, measures }) => {
+    const comparison = { reference: null, measures: measures.filter(({ isCached }) => !isCached) }
+    return comparedRows(comparison, results).map((row) => ({ ...row, label: `${heading}: ${row.label}` }))
+  })
 }
 
 async function measureInTurns(plan: Plan, suite: Suite, baseline: Contender): Promise<MeasuredRow[]> {

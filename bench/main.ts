@@ -292,7 +292,9 @@ async function chooseKafka(): Promise<Contender | null> {
 function printTables(result: SuiteResult): void {
   console.log(`\n${result.title}, ${result.runs} runs, ${Math.round(result.seconds)} s`)
   for (const section of result.sections) {
-    const rows = section.rows.filter(({ ours }) => !values.publish || ours.some(Number.isFinite))
+    const rows = section.rows.filter(
+      ({ ours, skipReasons }) => !values.publish || ours.some(Number.isFinite) || skipReasons !== undefined,
+    )
     if (rows.length > 0) console.log(`\n${section.title}\n${textTable(sectionCells({ ...section, rows }))}`)
   }
   console.log('')

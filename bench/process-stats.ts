@@ -21,6 +21,13 @@ export function cpuSecondsWithChildren(pid: number): number {
   return ticks / TICKS_PER_SECOND
 }
 
+/** Returns the ticks of all cores since boot. A core that waits for a disk counts as idle. */
+export function machineTicks(): { readonly idle: number; readonly total: number } {
+  // The fields are user, nice, system, idle, iowait, irq, softirq and steal.
+  const ticks = readFileSync('/proc/stat', 'utf8').split(/\s+/, 9).slice(1).map(Number)
+  return { idle: ticks[3]! + ticks[4]!, total: ticks.reduce((sum, count) => sum + count) }
+}
+
 /** Returns the fields of /proc/PID/stat that follow the program's name. */
 function statFields(pid: number): string[] {
   const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')

@@ -76,8 +76,10 @@ def measure(count, latency_count):
         began_at = publish(count)
         figures["together"] = count / (max(at for _, at in collect(count)) - began_at)
 
-        publish(latency_count, 1 / LATENCY_TASKS_PER_SECOND)
-        figures["latenciesMs"] = [1000 * (at - published_at) for published_at, at in collect(latency_count)]
+        began_at = publish(latency_count, 1 / LATENCY_TASKS_PER_SECOND)
+        times = sorted(collect(latency_count))
+        figures["latenciesMs"] = [1000 * (at - published_at) for published_at, at in times]
+        figures["seconds"] = max(at for _, at in times) - began_at
     finally:
         os.killpg(worker.pid, signal.SIGKILL)
     return figures

@@ -11,7 +11,8 @@ import org.apache.kafka.common.serialization.*;
 
 /**
  * Runs one measurement per input line "BOOTSTRAP TOPIC PARTITIONS RATE SECONDS", so that this JVM stays warm. Prints "measuring"
- * after a lead time, and then the p50 and p99 in ms. All client settings are the defaults.
+ * after a lead time, then the seconds that the measured records took, and then their latencies in µs, in the order of sending.
+ * All client settings are the defaults.
  */
 class EverydayLoad {
   static final int PRODUCERS = 4;
@@ -30,16 +31,23 @@ class EverydayLoad {
       consumer.endOffsets(assigned).forEach(consumer::seek);
       var sender = new Thread(() -> send(config, topic, partitions, rate, seconds));
       sender.start();
-      var latenciesMs = new double[rate * seconds];
-      for (int count = 0; count < latenciesMs.length; ) {
+      var latenciesUs = new long[rate * seconds];
+      long startNs = 0;
+      for (int count = 0; count < latenciesUs.length; ) {
         var records = consumer.poll(Duration.ofMinutes(1));
         if (records.isEmpty()) System.exit(1);
-        for (var record : records)
-          if (record.key() >= 0) latenciesMs[count++] = (System.nanoTime() - ByteBuffer.wrap(record.value()).getLong()) / 1e6;
+        for (var record : records) {
+          if (record.key() < 0) continue;
+          long scheduledNs = ByteBuffer.wrap(record.value()).getLong();
+          if (record.key() == 0) startNs = scheduledNs;
+          latenciesUs[record.key()] = (System.nanoTime() - scheduledNs) / 1000;
+          count++;
+        }
       }
+      double elapsedSeconds = (System.nanoTime() - startNs) / 1e9;
       sender.join();
-      Arrays.sort(latenciesMs);
-      System.out.println(latenciesMs[latenciesMs.length / 2] + " " + latenciesMs[latenciesMs.length / 100 * 99]);
+      System.out.println(elapsedSeconds);
+      System.out.println(Arrays.toString(latenciesUs));
     }
   }
 

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { CompressionTypes, Kafka, logLevel, Partitioners } from 'kafkajs'
 import { sleep } from '../../test/support/runtime/wait.ts'
-import type { Load } from './load-generator.ts'
+import type { Latencies, Load } from './load-generator.ts'
 
 /** The task of the process, as JSON in its first argument. */
 export interface KafkajsTask extends Load {
@@ -20,7 +20,7 @@ const value = randomBytes(task.recordBytes)
 const result = task.mode === 'consume' ? await consume() : await withProducer(task.mode)
 console.log(JSON.stringify(result))
 
-async function withProducer(mode: 'produce' | 'latencies'): Promise<number | number[]> {
+async function withProducer(mode: 'produce' | 'latencies'): Promise<number | Latencies> {
   const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner })
   await producer.connect()
   const send = async (count: number): Promise<void> => {
@@ -48,7 +48,7 @@ async function produce(send: (count: number) => Promise<void>): Promise<number> 
   return (performance.now() - startMs) / 1000
 }
 
-async function produceAtRate(send: (count: number) => Promise<void>): Promise<number[]> {
+async function produceAtRate(send: (count: number) => Promise<void>): Promise<Latencies> {
   const latencies: number[] = []
   const pending: Promise<void>[] = []
   const startMs = performance.now()
@@ -60,7 +60,7 @@ async function produceAtRate(send: (count: number) => Promise<void>): Promise<nu
     pending.push(send(1).then(() => void latencies.push(performance.now() - sentMs)))
   }
   await Promise.all(pending)
-  return latencies
+  return { latenciesMs: latencies, seconds: (performance.now() - startMs) / 1000 }
 }
 
 async function consume(): Promise<number> {

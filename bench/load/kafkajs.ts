@@ -1,7 +1,7 @@
 import { run } from '../../test/support/runtime/child-process.ts'
 import { builtFile } from '../../test/support/runtime/package-root.ts'
 import type { KafkajsTask } from './kafkajs-main.ts'
-import type { LoadGenerator } from './load-generator.ts'
+import type { Latencies, LoadGenerator } from './load-generator.ts'
 
 const LOAD_MS = 900_000
 
@@ -19,6 +19,6 @@ export function kafkajsLoad(): LoadGenerator {
     name: 'kafkajs',
     produce: async (load) => await start<number>({ ...load, mode: 'produce' }),
     consume: async (load) => await start<number>({ ...load, mode: 'consume' }),
-    latencies: async (load, perSecond) => await start<number[]>({ ...load, mode: 'latencies', perSecond }),
+    latencies: async (load, perSecond) => await start<Latencies>({ ...load, mode: 'latencies', perSecond }),
   }
 }

@@ -10,6 +10,14 @@ export interface Load {
   readonly authority?: string
 }
 
+/** The outcome of a load with a fixed rate. */
+export interface Latencies {
+  /** Each record's latency, in the order of the responses. */
+  readonly latenciesMs: readonly number[]
+  /** The time from the first send to the last response. */
+  readonly seconds: number
+}
+
 /** A Kafka client that generates load from a child process. */
 export interface LoadGenerator {
   readonly name: string
@@ -19,6 +27,6 @@ export interface LoadGenerator {
   produce(load: Load): Promise<number>
   /** Consumes from the beginning in a single-member group. Resolves to the elapsed seconds. */
   consume(load: Load): Promise<number>
-  /** Produces at a fixed rate with acks=all. Resolves to each record's latency in ms. */
-  latencies(load: Load, perSecond: number): Promise<number[]>
+  /** Produces at a fixed rate with acks=all. */
+  latencies(load: Load, perSecond: number): Promise<Latencies>
 }

@@ -50,10 +50,13 @@ export function rdkafkaPerformance(program: string): LoadGenerator {
     },
     async latencies(load, perSecond) {
       const file = join(tmpdir(), uniqueName('latencies'))
-      await deliver(['-l', '-A', file, '-r', String(perSecond)], load, 'linger.ms=0')
+      const seconds = await deliver(['-l', '-A', file, '-r', String(perSecond)], load, 'linger.ms=0')
       const text = await readFile(file, 'utf8')
       await rm(file)
-      return text.split('\n').flatMap((line) => (/^\d+$/.test(line) ? [Number(line) / 1000] : []))
+      const latenciesMs = text
+        .split('\n')
+        .flatMap((line) => (/^\d+$/.test(line) ? [Number(line) / 1000] : []))
+      return { latenciesMs, seconds }
     },
   }
 }

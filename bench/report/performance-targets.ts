@@ -1,5 +1,5 @@
 import { median } from '../../test/support/checkers/statistics.ts'
-import type { Row, SuiteResult, Target } from './result.ts'
+import type { Figures, Row, SuiteResult, Target } from './result.ts'
 
 /** Whether a row meets a target. `met` is null if there is no measurement. */
 interface TargetResult {
@@ -12,7 +12,12 @@ export function ratioOf({ ours, theirs }: Row): number {
   return median(ours) / median(theirs ?? [])
 }
 
-/** Checks a row's medians against each of its targets. */
+/** Returns false if a side was saturated or the load was skipped. Such a row gets no ratio. */
+export function isComparable({ isOursSaturated, isTheirsSaturated, skipReasons }: Figures): boolean {
+  return !isOursSaturated && !isTheirsSaturated && skipReasons === undefined
+}
+
+/** Checks a row's medians against each of its targets. Beating a saturated reference does not meet a target. */
 export function checkTargets(row: Row): TargetResult[] {
   const ours = median(row.ours)
   const values = { value: ours, ratio: ratioOf(row), difference: ours - median(row.theirs ?? []) }
@@ -20,7 +25,8 @@ export function checkTargets(row: Row): TargetResult[] {
     const value = values[target.of]
     if (!Number.isFinite(value)) return { target, met: null }
     const { atLeast = Number.NEGATIVE_INFINITY, atMost = Number.POSITIVE_INFINITY } = target
-    return { target, met: value >= atLeast && value <= atMost }
+    const met = value >= atLeast && value <= atMost
+    return { target, met: met && row.isTheirsSaturated && target.of !== 'value' ? null : met }
   })
 }
 

@@ -1,15 +1,22 @@
 import { median } from '../../test/support/checkers/statistics.ts'
+import { ACHIEVED_PERCENT_MIN, IDLE_PERCENT_MIN } from '../suites/saturation.ts'
 import { WARM_PERCENT_MAX } from '../suites/warm-up.ts'
-import { comparedRows, comparisonSvg, type MeasuredRow, rangesOverlap, worseByPercent } from './comparison.ts'
+import { barChartSvg } from './bar-chart.ts'
+import { comparedRows, isLost, type MeasuredRow, rangesOverlap } from './comparison.ts'
 import { wrapText } from './markdown-report.ts'
-import { ratioOf } from './performance-targets.ts'
+import { isComparable, ratioOf } from './performance-targets.ts'
 import { type Comparison, type Page, suitesOf } from './published-rows.ts'
-import type { SuiteResult } from './result.ts'
-import { formatNumber, formatSamples, markdownTable } from './table.ts'
+import type { Saturation, SuiteResult } from './result.ts'
+import { formatNumber, formatSide, markdownTable } from './table.ts'
 
 const COLUMNS = 110
 /** The fact that identifies the machine, but that means nothing to a reader. */
 export const HOST_NAME = 'Host name'
+
+const SKIP_REASONS: Record<Saturation, string> = {
+  'fell behind': 'the server fell behind the offered rate',
+  'no idle CPU': 'the machine had no idle CPU',
+}
 
 type Conditions = Pick<SuiteResult, 'facts' | 'runs' | 'scale'>
 
@@ -40,12 +47,11 @@ export function publishedFiles(page: Page, results: readonly SuiteResult[]): Map
     const { heading, method, chart } = comparison
     blocks.push(`## ${heading}`, paragraph(method))
     if (chart !== undefined) {
-      files.set(`images/${chart.name}.svg`, comparisonSvg(chart.title, rows))
-      blocks.push(
-        `![Bar chart that compares Millrace with Kafka: ${heading.toLowerCase()}](images/${chart.name}.svg)`,
-      )
+      const cachedRows = comparedRows({ ...comparison, measures: chart.cachedMeasures ?? [] }, results)
+      files.set(`images/${chart.name}.svg`, barChartSvg(chart, rows, cachedRows))
+      blocks.push(`![Bar chart that compares Millrace with Kafka. ${chart.title}](images/${chart.name}.svg)`)
     }
-    blocks.push(resultTable(comparison, rows))
+    blocks.push(resultTable(comparison, rows), ...skipExplanation(rows))
   }
   blocks.push(...reproduction(page, first, results))
   return files.set(page.file, `${blocks.join('\n\n')}\n`)
@@ -92,6 +98,11 @@ function introduction(page: Page, { facts, runs }: SuiteResult, results: readonl
             'that, Kafka was still warming up, and the row understates Kafka.',
         ),
     ),
+    paragraph(
+      `A run at a fixed rate is saturated if it achieved less than ${ACHIEVED_PERCENT_MIN} % of that rate, its latency kept ` +
+        `growing, or less than ${IDLE_PERCENT_MIN} % of the machine's CPU was idle. If at least half of the runs were, the ` +
+        'figure is marked "saturated" and gets no ratio, because it measures a queue and not the server.',
+    ),
     ...(missing.length === 0
       ? []
       : [paragraph(`These suites failed, so their rows are missing: ${missing.join(', ')}.`)]),
@@ -99,26 +110,56 @@ function introduction(page: Page, { facts, runs }: SuiteResult, results: readonl
 }
 
 function lostRows(page: Page, results: readonly SuiteResult[]): string[] {
-  const compared = page.comparisons
+  const all = page.comparisons
     .filter(({ reference }) => reference !== null)
     .flatMap((comparison) => comparedRows(comparison, results).map((row) => ({ ...comparison, row })))
-  const lost = compared.filter(({ row }) => worseByPercent(row) > 0)
-  const cells = lost.map(({ heading, reference, row }) => [
+  const compared = all.filter(({ row }) => isComparable(row))
+  const lostCount = compared.filter(({ row }) => isLost(row)).length
+  const listed = all.filter(({ row }) => isLost(row))
+  const formatMedian = (values: readonly number[]): string => formatNumber(median(values))
+  const cells = listed.map(({ heading, reference, row }) => [
     `${heading}: ${row.label}`,
     unitOf(row),
-    formatNumber(median(row.ours)),
-    `${reference} ${formatNumber(median(row.theirs))}`,
-    ratioOf(row).toFixed(2),
-    rangesOverlap(row) ? 'yes' : 'no',
+    formatSide(row, 'ours', formatMedian),
+    `${reference} ${formatMedian(row.theirs)}`,
+    formatRatio(row),
+    formatOverlap(row),
   ])
   const head = ['Measure', 'Unit', 'Millrace', 'Other system', 'Ratio', 'Ranges overlap']
+  const sentences = [
+    `Millrace has the worse median in ${lostCount} of the ${compared.length} comparisons on this page. If the ` +
+      'ranges overlap, the difference may be noise. The same holds for the rows that Millrace wins.',
+  ]
+  if (all.length > compared.length)
+    sentences.push(
+      `These totals leave out the saturated and skipped rows: ${all.length - compared.length} of ${all.length}.`,
+    )
+  if (listed.length > lostCount)
+    sentences.push('The table also lists the rows in which only Millrace was saturated.')
   return [
     '## Where Millrace loses',
+    paragraph(sentences.join(' ')),
+    ...(listed.length === 0 ? [] : [markdownTable([head, ...cells]).join('\n')]),
+  ]
+}
+
+function formatRatio(row: MeasuredRow): string {
+  return isComparable(row) ? ratioOf(row).toFixed(2) : '-'
+}
+
+function formatOverlap(row: MeasuredRow): string {
+  if (!isComparable(row)) return '-'
+  return rangesOverlap(row) ? 'yes' : 'no'
+}
+
+function skipExplanation(rows: readonly MeasuredRow[]): string[] {
+  const reasons = [...new Set(rows.flatMap(({ skipReasons = [] }) => skipReasons))]
+  if (reasons.length === 0) return []
+  const causes = reasons.map((reason) => SKIP_REASONS[reason]).join(', or ')
+  return [
     paragraph(
-      `Millrace has the worse median in ${lost.length} of the ${compared.length} comparisons on this page. If the ` +
-        'ranges overlap, the difference may be noise. The same holds for the rows that Millrace wins.',
+      `The skipped rows were not measured, because no side carried their load in a short probe: ${causes}.`,
     ),
-    ...(lost.length === 0 ? [] : [markdownTable([head, ...cells]).join('\n')]),
   ]
 }
 
@@ -130,15 +171,15 @@ function resultTable({ reference }: Comparison, rows: readonly MeasuredRow[]): s
   const columns: [heading: string, cell: (row: MeasuredRow) => string][] = [
     ['Measure', ({ label }) => label],
     ['Unit', unitOf],
-    ['Millrace', ({ ours }) => formatSamples(ours)],
+    ['Millrace', (row) => formatSide(row, 'ours')],
   ]
   if (reference !== null)
-    columns.push(
-      [reference, ({ theirs }) => formatSamples(theirs)],
-      ['Ratio', (row) => ratioOf(row).toFixed(2)],
-    )
+    columns.push([reference, (row) => formatSide(row, 'theirs')], ['Ratio', formatRatio])
   if (reference === 'Kafka')
-    columns.push(['JIT', ({ jitPercent }) => (jitPercent ? `${median(jitPercent).toFixed(0)} %` : '-')])
+    columns.push([
+      'JIT',
+      ({ jitPercent }) => (jitPercent?.length ? `${median(jitPercent).toFixed(0)} %` : '-'),
+    ])
   const body = rows.map((row) => columns.map(([, cell]) => cell(row)))
   return markdownTable([columns.map(([heading]) => heading), ...body]).join('\n')
 }
@@ -147,9 +188,10 @@ function reproduction(page: Page, { runs }: SuiteResult, results: readonly Suite
   const minutes = Math.ceil(results.reduce((sum, { seconds }) => sum + seconds, 0) / 60)
   return [
     '## Run the benchmarks',
-    `\`\`\`sh\nnpm run bench -- --publish --runs ${runs}${results.length === 1 ? ` --only ${results[0]!.suite}` : ''}\n\`\`\``,
+    `\`\`\`sh\nnpm run bench -- --publish --runs ${runs}\n\`\`\``,
     paragraph(
-      `This command took ${minutes} minutes, and rewrites this page and its charts. It needs an otherwise idle Debian ` +
+      `This command rewrites all benchmark pages and their charts. The suites of this page took ${minutes} minutes. To ` +
+        `run only them, add \`--only ${suitesOf(page.comparisons)}\`. They need an otherwise idle Debian ` +
         `machine with ${page.needs}. To measure a running cluster of your own, ` +
         'use `millrace bench`. [Other measurements](internals/measurements.md), each with its own date, cover ' +
         'scaling, regions, tiered storage and more.',

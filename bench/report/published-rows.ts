@@ -6,6 +6,20 @@ export interface Measure {
   readonly source: readonly [suite: string, section: string, row: string]
   readonly better: 'higher' | 'lower'
   readonly isCharted?: true
+  /** Set if Millrace's topic has `durability=cached`. A run with `--baseline` leaves these rows out. */
+  readonly isCached?: true
+}
+
+/** A bar chart of the measures that have `isCharted`. Its file is `docs/images/NAME.svg`. */
+export interface Chart {
+  readonly name: string
+  readonly title: string
+  /** Lines below the title, of at most 120 characters each. */
+  readonly notes: readonly string[]
+  /** The labels of the bars. Default: Millrace and Kafka. */
+  readonly names?: { readonly ours: string; readonly theirs: string }
+  /** Measures with `durability=cached`. Each adds a bar to the charted measure that has the same label. */
+  readonly cachedMeasures?: readonly Measure[]
 }
 
 /** One section of a published page. */
@@ -15,8 +29,7 @@ export interface Comparison {
   readonly reference: string | null
   /** The method. It must not contain results. */
   readonly method: string
-  /** The chart of the measures that have `isCharted`. Its file is `docs/images/NAME.svg`. */
-  readonly chart?: { readonly name: string; readonly title: string }
+  readonly chart?: Chart
   readonly measures: readonly Measure[]
 }
 
@@ -24,8 +37,10 @@ const PRODUCE = ['produce', 'Millrace syncing, Kafka not'] as const
 const BOTH_SYNC = ['produce', 'Both syncing'] as const
 const CONSUME = ['consume', 'By a client'] as const
 const LATENCY = ['latency', 'Acknowledgements'] as const
+const LATENCY_CACHED = ['latency', 'Acknowledgements, both without fsync'] as const
 const SIZE = ['size', 'Start, memory and connections'] as const
 const CLUSTER = ['cluster', 'Beside three brokers of Kafka, Millrace syncing'] as const
+const CLUSTER_CACHED = ['cluster', 'Millrace vs. Kafka, both without fsync'] as const
 const SHARE = ['share-groups', '10 consumers, 1 KiB records, 10 partitions'] as const
 const COMMANDS = ['keyspace', 'Commands and scripts'] as const
 const MANY_KEYS = ['keyspace', 'A million small keys'] as const
@@ -34,6 +49,7 @@ const COUNTERS = ['counters', 'Durable increments'] as const
 const LOCKS = ['locks', 'Comparison with Redis'] as const
 const JOBS = ['jobs', 'Throughput'] as const
 const PREFORK = ['celery', 'Prefork pool'] as const
+const FSYNC_NOTE = 'Unless a label states otherwise, Millrace fsyncs every write and Kafka does not.'
 const SCRIPT = 'script of rate-limiter-flexible'
 
 function higher(label: string, ...source: Measure['source']): Measure {
@@ -48,6 +64,10 @@ function charted(measure: Measure): Measure {
   return { ...measure, isCharted: true }
 }
 
+function cached(measure: Measure): Measure {
+  return { ...measure, isCached: true }
+}
+
 function firstRequest(row: string): Measure {
   return lower(row[0]!.toUpperCase() + row.slice(1), 'first-request', 'Longest event loop iteration', row)
 }
@@ -58,11 +78,14 @@ const GENERAL: readonly Comparison[] = [
     reference: 'Kafka',
     method:
       'One `rdkafka_performance` client uses `acks=all`, no compression and 4 partitions. Consumers read from the ' +
-      'page cache. Latency is from send to acknowledgement, at 1,000 records/s of 200 B. Startup is a restart after ' +
-      'a clean shutdown. Idle memory is the resident set size of a new broker with default settings.',
+      'page cache. Latency is from send to acknowledgement, at 1,000 records/s of 200 B. The client is patched ' +
+      'to sleep between those sends, not to busy-wait. Startup is a restart after ' +
+      'a clean shutdown. Idle memory is the resident set size of a new broker with default settings. ' +
+      'In the rows "no fsync", Millrace\'s topic has `durability=cached`, so both brokers acknowledge from the page cache.',
     chart: {
       name: 'one-broker',
-      title: 'One broker. Millrace fsyncs every write; Kafka does not, unless stated.',
+      title: 'One broker',
+      notes: [FSYNC_NOTE],
     },
     measures: [
       charted(higher('Produce 100 B records', ...PRODUCE, '100 B, 4 partitions')),
@@ -78,6 +101,8 @@ const GENERAL: readonly Comparison[] = [
       charted(lower('Produce latency, p50', ...LATENCY, 'p50')),
       charted(lower('Produce latency, p99', ...LATENCY, 'p99')),
       lower('Produce latency, p99.9', ...LATENCY, 'p99.9'),
+      cached(charted(lower('Produce latency, p50, no fsync', ...LATENCY_CACHED, 'p50'))),
+      cached(charted(lower('Produce latency, p99, no fsync', ...LATENCY_CACHED, 'p99'))),
       charted(lower('Startup to first acknowledgement', ...SIZE, 'start to first ack')),
       charted(lower('Idle memory', ...SIZE, 'memory, idle')),
     ],
@@ -87,10 +112,11 @@ const GENERAL: readonly Comparison[] = [
     reference: 'Kafka',
     method:
       'The same client writes to 6 partitions, each with a replica on every broker. Both clusters run throughout, ' +
-      'and one is idle while the other is measured.',
+      'and one is idle while the other is measured. In the rows "no fsync", Millrace\'s topic has `durability=cached`.',
     chart: {
       name: 'three-brokers',
-      title: 'Three brokers, acks=all. Millrace fsyncs every write; Kafka does not.',
+      title: 'Three brokers, acks=all',
+      notes: [FSYNC_NOTE],
     },
     measures: [
       charted(higher('Produce 100 B records', ...CLUSTER, '100 B')),
@@ -98,6 +124,8 @@ const GENERAL: readonly Comparison[] = [
       lower('Broker CPU to produce 1 KiB records', ...CLUSTER, '1 KiB, CPU of all brokers'),
       charted(lower('Produce latency, p50', ...CLUSTER, 'p50 at 1,000 records/s')),
       charted(lower('Produce latency, p99', ...CLUSTER, 'p99 at 1,000 records/s')),
+      cached(charted(lower('Produce latency, p50, no fsync', ...CLUSTER_CACHED, 'p50 at 1,000 records/s'))),
+      cached(charted(lower('Produce latency, p99, no fsync', ...CLUSTER_CACHED, 'p99 at 1,000 records/s'))),
     ],
   },
   {
@@ -197,6 +225,8 @@ function everyday(section: string, disk: string): Measure[] {
   )
 }
 
+const EVERYDAY_CACHED = everyday('Neither syncing', '3,000 IOPS').map(cached)
+
 const EVERYDAY: readonly Comparison[] = [
   {
     heading: 'With 3,000 IOPS',
@@ -208,9 +238,22 @@ const EVERYDAY: readonly Comparison[] = [
       'bursts, and does not add the latency of a network disk.',
     chart: {
       name: 'everyday-load',
-      title: 'Everyday load with 3,000 IOPS. Millrace fsyncs every write; Kafka does not.',
+      title: 'Everyday load on a cloud disk with 3,000 IOPS',
+      notes: [
+        'Latency from producer to consumer, at 5,000 records of 1 KiB per second. A cgroup limits the IOPS of one broker.',
+        'By default, Millrace acknowledges after an fsync and Kafka does not. "Millrace, no fsync" is durability=cached.',
+        'Each group of bars has its own scale.',
+      ],
+      names: { ours: 'Millrace, fsync', theirs: 'Kafka, no fsync' },
+      cachedMeasures: EVERYDAY_CACHED,
     },
     measures: everyday('Millrace syncing, Kafka not', '3,000 IOPS'),
+  },
+  {
+    heading: 'With 3,000 IOPS, both without fsync',
+    reference: 'Kafka',
+    method: "Millrace's topic has `durability=cached`, so both brokers acknowledge from the page cache.",
+    measures: EVERYDAY_CACHED,
   },
   {
     heading: 'Catching up after a stall',
@@ -230,8 +273,7 @@ const EVERYDAY: readonly Comparison[] = [
   {
     heading: 'With 3,000 IOPS, both with fsync',
     reference: 'Kafka',
-    method:
-      "Kafka's topic has `flush.messages=1`. If a broker cannot keep up, its latency grows for as long as the run lasts.",
+    method: "Kafka's topic has `flush.messages=1`.",
     measures: everyday('Both syncing', '3,000 IOPS'),
   },
   {

@@ -50,6 +50,11 @@ describe('performance targets', () => {
     expect(checkTargets({ what: '', unit: '', ours: [1] })).toEqual([])
   })
 
+  it('does not count a target as met against a saturated reference, and keeps a missed one missed', () => {
+    expect(checkTargets({ ...SMALL, isTheirsSaturated: true }).map(({ met }) => met)).toEqual([true, null])
+    expect(checkTargets({ ...FAST, isTheirsSaturated: true }).map(({ met }) => met)).toEqual([false])
+  })
+
   it('counts total, met and unmeasured targets', () => {
     expect(countTargets([resultOf()])).toEqual({ all: 4, met: 2, unknown: 1 })
   })
@@ -63,6 +68,11 @@ describe('tables', () => {
     expect(cells[1]).toEqual(['100 B', 'MB/s', '20.0 (10.0 to 30.0)', '40.0', '0.50', 'ratio ≥ 1', 'NOT MET'])
     expect(cells[2]!.slice(4)).toEqual(['0.075', '≤ 400 ms; ratio ≤ 0.1', 'met; met'])
     expect(cells[3]!.slice(2)).toEqual(['-', '-', '-', '≤ 1 ms', 'not measured'])
+  })
+
+  it('marks a saturated side, and omits the ratio', () => {
+    const [, row] = sectionCells({ ...SECTION, rows: [{ ...SMALL, isOursSaturated: true }] })
+    expect(row!.slice(2, 5)).toEqual(['300, saturated', '4000', '-'])
   })
 
   it('omits empty columns', () => {

@@ -5,13 +5,25 @@ export interface Target {
   readonly atMost?: number
 }
 
-/** One metric, with a value per run. `what` is its label, and `bars` are its targets. */
-export interface Row {
-  readonly what: string
-  readonly unit: string
+/** Why a run with a fixed rate was saturated. */
+export type Saturation = 'fell behind' | 'no idle CPU'
+
+/** The values of one metric, with a value per run. */
+export interface Figures {
   readonly ours: readonly number[]
   /** Values of the reference, if there is one. */
   readonly theirs?: readonly number[]
+  /** Set if at least half of the side's runs were saturated. The row then has no ratio. */
+  readonly isOursSaturated?: true
+  readonly isTheirsSaturated?: true
+  /** Set if the load was not run, because every side was saturated in a probe. */
+  readonly skipReasons?: readonly Saturation[]
+}
+
+/** One metric in a table. `what` is its label, and `bars` are its targets. */
+export interface Row extends Figures {
+  readonly what: string
+  readonly unit: string
   /** The share of Kafka's CPU time that its JIT compilers took in each run. */
   readonly jitPercent?: readonly number[]
   readonly bars?: readonly Target[]

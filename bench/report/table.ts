@@ -1,6 +1,9 @@
 import { median } from '../../test/support/checkers/statistics.ts'
-import { checkTargets, ratioOf } from './performance-targets.ts'
-import type { Row, Section, Target } from './result.ts'
+import { checkTargets, isComparable, ratioOf } from './performance-targets.ts'
+import type { Figures, Row, Section, Target } from './result.ts'
+
+/** Millrace or the reference, as the name of its values in a row. */
+export type Side = 'ours' | 'theirs'
 
 /** Number of leading table columns that are left-aligned text: the metric's name and unit. */
 const TEXT_COLUMNS = 2
@@ -15,10 +18,13 @@ export function sectionCells({ reference, rows }: Section): string[][] {
 }
 
 function rowCells(row: Row, isCompared: boolean, hasTargets: boolean): string[] {
-  const cells = [row.what, row.unit, formatSamples(row.ours)]
+  const cells = [row.what, row.unit, formatSide(row, 'ours')]
   if (isCompared) {
     const ratio = ratioOf(row)
-    cells.push(formatSamples(row.theirs ?? []), Number.isFinite(ratio) ? formatNumber(ratio) : '-')
+    cells.push(
+      formatSide(row, 'theirs'),
+      isComparable(row) && Number.isFinite(ratio) ? formatNumber(ratio) : '-',
+    )
   }
   if (hasTargets) {
     const results = checkTargets(row)
@@ -36,7 +42,18 @@ function formatTarget({ of, atLeast, atMost }: Target, unit: string): string {
   return `${subject}${limit}${of === 'ratio' || unit === '' ? '' : ` ${unit}`}`
 }
 
-export function formatSamples(values: readonly number[]): string {
+export function isSaturated(figures: Figures, side: Side): boolean {
+  return (side === 'ours' ? figures.isOursSaturated : figures.isTheirsSaturated) === true
+}
+
+/** Formats the values of one side of a row, with the mark "saturated" or "skipped" if one applies. */
+export function formatSide(figures: Figures, side: Side, format = formatSamples): string {
+  if (figures.skipReasons !== undefined) return 'skipped'
+  const text = format(figures[side] ?? [])
+  return isSaturated(figures, side) ? `${text}, saturated` : text
+}
+
+function formatSamples(values: readonly number[]): string {
   if (values.length === 0) return '-'
   if (values.length === 1) return formatNumber(values[0]!)
   return `${formatNumber(median(values))} (${formatNumber(Math.min(...values))} to ${formatNumber(Math.max(...values))})`

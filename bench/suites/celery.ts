@@ -10,6 +10,7 @@ import type { Row, Section, Target } from '../report/result.ts'
 import { hasRedis, startRedis } from '../systems/rate-limiter-flexible.ts'
 import { RunningPeer, settleDisk } from '../systems/running-broker.ts'
 import { Samples } from './measurement-collector.ts'
+import { probeLoad, type Watched, watchSaturation } from './saturation.ts'
 import type { Plan, Suite, SuiteOutput } from './suite.ts'
 
 /** Measures one Celery application with Millrace and with Redis as its broker. */
@@ -27,12 +28,16 @@ interface Outcome {
   readonly drain: number
   readonly together: number
   readonly latenciesMs: readonly number[]
+  /** The duration of the load that measures the latencies. */
+  readonly seconds: number
 }
 
 /** The number of tasks for each rate, and for the latency. */
 const MEASURED = [1_000, 150]
 /** The broker's CPU time per task falls for its first 5,000 tasks or so, while V8 optimizes the code. */
 const WARM_UP = [3_000, 1]
+/** The rate at which celery-load.py measures the latency. */
+const LATENCY_TASKS_PER_SECOND = 50
 const TIMEOUT_MS = 600_000
 
 async function runCelery(plan: Plan): Promise<SuiteOutput> {
@@ -42,14 +47,28 @@ async function runCelery(plan: Plan): Promise<SuiteOutput> {
   try {
     if (!(await hasRedis())) plan.log('celery: Redis is not measured: redis-server is not installed')
     else if (plan.hasReferences) sides.push(await startDurableRedis(plan))
-    for (const side of sides) await runLoad(plan, python, side, WARM_UP)
+    const scaled = (counts: readonly number[]): number[] =>
+      counts.map((count) => Math.ceil(count * plan.scale))
+    for (const side of sides) await runLoad(plan, python, side, scaled(WARM_UP))
+    const skipReasons = await probeLoad(sides, (side, seconds) =>
+      runLoad(plan, python, side, [1, seconds * LATENCY_TASKS_PER_SECOND]),
+    )
+    if (skipReasons !== null) samples.skip(['p50', 'p99'], skipReasons)
+    const taskCounts = scaled(skipReasons === null ? MEASURED : MEASURED.with(1, 1))
     for (let count = 0; count < plan.runs; count++) {
       for (const side of sides) {
-        const { latenciesMs, ...rates } = await runLoad(plan, python, side, MEASURED)
-        const p50 = percentile(latenciesMs, 0.5)
-        const p99 = percentile(latenciesMs, 0.99)
-        const figures = Object.entries({ ...rates, p50, p99 })
-        for (const [name, value] of figures) samples.add(side.name, name, value)
+        const { latenciesMs, saturation, publish, drain, together } = await runLoad(
+          plan,
+          python,
+          side,
+          taskCounts,
+        )
+        const rates = Object.entries({ publish, drain, together })
+        const percentiles = { p50: percentile(latenciesMs, 0.5), p99: percentile(latenciesMs, 0.99) }
+        const latencies = skipReasons === null ? Object.entries(percentiles) : []
+        for (const [name, value] of rates) samples.add(side.name, name, value)
+        for (const [name, value] of latencies) samples.add(side.name, name, value, saturation)
+        const figures = [...rates, ...latencies]
         const summary = figures.map(([name, value]) => `${name} ${value.toFixed(1)}`).join(', ')
         plan.log(`  celery: ${side.name}: ${summary}`)
       }
@@ -66,21 +85,17 @@ async function runLoad(
   python: string,
   side: Side,
   taskCounts: readonly number[],
-): Promise<Outcome> {
+): Promise<Watched<Outcome>> {
   await settleDisk()
-  const counts = taskCounts.map((count) => String(Math.ceil(count * plan.scale)))
-  const [outcome] = await runJson<Outcome>(
-    python,
-    [join(packageRoot, 'bench/load/celery-load.py'), ...counts],
-    {
-      environment: {
-        CELERY_BROKER_URL: side.brokerUrl,
-        TIMES_FILE: join(plan.directory, uniqueName('times')),
-      },
-      timeoutMs: TIMEOUT_MS,
-    },
-  )
-  return outcome!
+  const args = [join(packageRoot, 'bench/load/celery-load.py'), ...taskCounts.map(String)]
+  const environment = {
+    CELERY_BROKER_URL: side.brokerUrl,
+    TIMES_FILE: join(plan.directory, uniqueName('times')),
+  }
+  return await watchSaturation(LATENCY_TASKS_PER_SECOND, async () => {
+    const [outcome] = await runJson<Outcome>(python, args, { environment, timeoutMs: TIMEOUT_MS })
+    return outcome!
+  })
 }
 
 async function startMillrace({ ours, directory }: Plan): Promise<Side> {
@@ -96,7 +111,7 @@ async function startDurableRedis({ directory }: Plan): Promise<Side> {
 
 function sectionOf(samples: Samples): Section {
   const row = (what: string, unit: string, metric: string, ...bars: Target[]): Row => {
-    return { what, unit, ours: samples.of('Millrace', metric), theirs: samples.of('Redis', metric), bars }
+    return { what, unit, ...samples.figures(metric, 'Millrace', 'Redis'), bars }
   }
   return {
     title: 'Prefork pool',

@@ -6,6 +6,7 @@ import type { Row, Section } from '../report/result.ts'
 import { settleDisk } from '../systems/running-broker.ts'
 import { RunningCluster, type StartBrokers } from '../systems/running-cluster.ts'
 import { Samples } from './measurement-collector.ts'
+import { probeLoad, watchSaturation } from './saturation.ts'
 import type { Plan, Suite, SuiteOutput } from './suite.ts'
 import { warmUp, withJitPercent } from './warm-up.ts'
 
@@ -44,43 +45,36 @@ interface Variant {
   readonly configs?: Readonly<Record<string, string>>
 }
 
+/** A running cluster, and the variant that is measured on it. */
+interface Side extends Variant {
+  readonly cluster: RunningCluster
+}
+
 /** Measures one load on a cluster, and records the results under the variant's name. */
-type Measurement = (cluster: RunningCluster, variant: Variant, samples: Samples) => Promise<void>
+type Measurement = (side: Side, samples: Samples) => Promise<void>
 
 async function runCluster(plan: Plan): Promise<SuiteOutput> {
   const samples = new Samples()
   const { ours, theirs, isPublishedOnly } = plan
   const three = { name: THREE, start: ours.startCluster, count: BROKERS }
+  const unsynced = { ...three, name: UNSYNCED, configs: { durability: 'cached' } }
   const variants: Variant[] = [three]
   if (theirs !== null) variants.push({ name: theirs.name, start: theirs.startCluster, count: BROKERS })
-  if (!isPublishedOnly)
-    variants.push(
-      { ...three, name: ONE, count: 1 },
-      { ...three, name: UNSYNCED, configs: { durability: 'cached' } },
-    )
+  if (!isPublishedOnly) variants.push({ ...three, name: ONE, count: 1 }, unsynced)
   await withClusters(plan, variants, async (clusters) => {
-    const inTurns = async (warm: Measurement, secondsMax: number, measure: Measurement): Promise<void> => {
-      const sides = clusters.map((cluster, index) => [cluster, variants[index]!] as const)
-      for (const [cluster, variant] of sides)
-        await warmUp(plan, pidsOf(cluster), secondsMax, () => warm(cluster, variant, new Samples()))
-      for (let run = 0; run < plan.runs; run++, sides.reverse())
-        for (const [cluster, variant] of sides) await measure(cluster, variant, samples)
+    const sides = clusters.map((cluster, index): Side => ({ ...variants[index]!, cluster }))
+    // Only the latency of the unsynced variant is published. A second topic costs less than another cluster.
+    const borrowing = isPublishedOnly && plan.hasReferences ? [{ ...unsynced, cluster: clusters[0]! }] : []
+    await measureLatency(plan, [...sides, ...borrowing], samples)
+    for (const recordBytes of RECORD_BYTES) {
+      const measure = throughput(plan, recordBytes)
+      for (const side of sides)
+        await warmUp(plan, pidsOf(side.cluster), THROUGHPUT_WARM_UP_SECONDS_MAX, () =>
+          measure(side, new Samples()),
+        )
+      await inTurns(plan, sides, measure, samples)
     }
-    for (const [index, cluster] of clusters.entries())
-      await cluster.createTopic('latency', PARTITIONS, variants[index]!.configs)
-    await inTurns(
-      latency(plan, WARM_UP_PER_SECOND, WARM_UP_SECONDS),
-      LATENCY_WARM_UP_SECONDS_MAX,
-      latency(plan, RECORDS_PER_SECOND, LATENCY_SECONDS),
-    )
-    for (const recordBytes of RECORD_BYTES)
-      await inTurns(
-        throughput(plan, recordBytes),
-        THROUGHPUT_WARM_UP_SECONDS_MAX,
-        throughput(plan, recordBytes),
-      )
-    for (const [index, cluster] of clusters.entries())
-      samples.add(variants[index]!.name, 'memory', cluster.residentMib())
+    for (const { name, cluster } of sides) samples.add(name, 'memory', cluster.residentMib())
   })
   for (let run = 0; run < plan.runs && !isPublishedOnly; run++)
     for (const measure of [measureFailover, measureIdle])
@@ -108,28 +102,51 @@ function pidsOf({ brokers }: RunningCluster): number[] {
   return brokers.map(({ pid }) => pid)
 }
 
-function latency(plan: Plan, perSecond: number, seconds: number): Measurement {
-  const recordCount = Math.ceil(perSecond * seconds * Math.max(0.2, plan.scale))
-  return async (cluster, { name }, samples) => {
+async function inTurns(
+  plan: Plan,
+  sides: readonly Side[],
+  measure: Measurement,
+  samples: Samples,
+): Promise<void> {
+  for (let run = 0; run < plan.runs; run++)
+    for (const side of run % 2 === 0 ? sides : sides.toReversed()) await measure(side, samples)
+}
+
+async function measureLatency(plan: Plan, sides: readonly Side[], samples: Samples): Promise<void> {
+  const scale = Math.max(0.2, plan.scale)
+  const topicOf = ({ configs }: Side): string => `latency-${configs?.['durability'] ?? 'default'}`
+  const produce = async (side: Side, seconds: number, perSecond = RECORDS_PER_SECOND) => {
     const load = {
-      bootstrap: cluster.bootstrap,
-      topic: 'latency',
+      bootstrap: side.cluster.bootstrap,
+      topic: topicOf(side),
       recordBytes: LATENCY_RECORD_BYTES,
-      recordCount,
+      recordCount: Math.ceil(perSecond * seconds),
     }
     await settleDisk()
-    const { result, jitPercent } = await withJitPercent(pidsOf(cluster), () =>
-      plan.load.latencies(load, perSecond),
-    )
-    samples.add(name, 'p50', percentile(result, 0.5))
-    samples.add(name, 'p99', percentile(result, 0.99))
-    samples.add(name, 'JIT', jitPercent)
-    plan.log(`  cluster, ${name}: p50 ${percentile(result, 0.5)} ms at ${perSecond} records/s`)
+    const run = await watchSaturation(perSecond, () => plan.load.latencies(load, perSecond))
+    plan.log(`  cluster, ${side.name}: p50 ${percentile(run.latenciesMs, 0.5)} ms at ${perSecond} records/s`)
+    return run
   }
+  const measure: Measurement = async (side) => {
+    const { result, jitPercent } = await withJitPercent(pidsOf(side.cluster), () =>
+      produce(side, LATENCY_SECONDS * scale),
+    )
+    samples.add(side.name, 'p50', percentile(result.latenciesMs, 0.5), result.saturation)
+    samples.add(side.name, 'p99', percentile(result.latenciesMs, 0.99), result.saturation)
+    samples.add(side.name, 'JIT', jitPercent)
+  }
+  for (const side of sides) await side.cluster.createTopic(topicOf(side), PARTITIONS, side.configs)
+  for (const side of sides)
+    await warmUp(plan, pidsOf(side.cluster), LATENCY_WARM_UP_SECONDS_MAX, () =>
+      produce(side, WARM_UP_SECONDS * scale, WARM_UP_PER_SECOND),
+    )
+  const skipReasons = await probeLoad(sides, produce)
+  if (skipReasons === null) await inTurns(plan, sides, measure, samples)
+  else samples.skip(['p50', 'p99'], skipReasons)
 }
 
 function throughput(plan: Plan, recordBytes: number): Measurement {
-  return async (cluster, { name, configs }, samples) => {
+  return async ({ cluster, name, configs }, samples) => {
     const topic = uniqueName('load')
     await cluster.createTopic(topic, PARTITIONS, configs)
     const loadOf = (bytes: number) => ({
@@ -186,8 +203,7 @@ const sizeOf = (recordBytes: number): string => (recordBytes < 1024 ? `${recordB
 
 function figuresOf(samples: Samples, measure: string, ours: string, reference: string) {
   return {
-    ours: samples.of(ours, measure),
-    theirs: samples.of(reference, measure),
+    ...samples.figures(measure, ours, reference),
     jitPercent: samples.of(reference, measure.replace(/^\S+/, 'JIT')),
   }
 }

@@ -6,11 +6,12 @@ import { percentile } from '../../test/support/checkers/statistics.ts'
 import { freePorts } from '../../test/support/runtime/free-ports.ts'
 import { packageRoot } from '../../test/support/runtime/package-root.ts'
 import { sleep } from '../../test/support/runtime/wait.ts'
-import type { Row, Section } from '../report/result.ts'
+import type { Row, Saturation, Section } from '../report/result.ts'
 import { BlockDevice } from '../systems/block-device.ts'
 import { javaArgs, prepareKafka } from '../systems/kafka.ts'
 import { RunningPeer } from '../systems/running-broker.ts'
 import { Samples } from './measurement-collector.ts'
+import { type FixedRateRun, probeLoad, type Watched, watchSaturation } from './saturation.ts'
 import { type Plan, type Suite, type SuiteOutput, withPeers } from './suite.ts'
 import { warmUp, withJitPercent } from './warm-up.ts'
 
@@ -22,11 +23,18 @@ const PARTITION_COUNTS = [6, 100, 1000]
 const SECONDS = 6
 const WARM_UP_SECONDS_MAX = 60
 const IOPS = 3000
-const DISKS = ['no limit', '3,000 IOPS'] as const
+const LIMITED = '3,000 IOPS'
+const DISKS = ['no limit', LIMITED] as const
 const UNITS = { p50: 'ms', p99: 'ms', 'broker CPU': 'µs/record', 'disk writes': '/s' }
 /** The stalled records are too few to decide the median. A broker that does not catch up does. */
-const STALL = { what: '1000 partitions, 3,000 IOPS, p50 after a stall', ms: 2000, loadSeconds: 15 }
+const STALL = {
+  what: '1000 partitions, 3,000 IOPS, p50 after a stall',
+  partitions: 1000,
+  ms: 2000,
+  loadSeconds: 15,
+}
 const SYNCING = 'Kafka with fsync'
+const CACHED = 'Millrace, durability=cached'
 
 /** Measures small batches for many partitions, on this disk and with the IOPS limit of a cloud volume. Needs root. */
 export const everydaySuite: Suite = {
@@ -42,15 +50,37 @@ export const everydayServicesSuite: Suite = {
   run: (plan) => withLoad(plan, measureServices),
 }
 
-/** Runs the Kafka load once. `beside` runs during its measured part. */
+interface LoadOptions {
+  readonly rate?: number
+  readonly seconds?: number
+  /** Runs during the measured part of the load. */
+  readonly beside?: (seconds: number) => Promise<void>
+}
+
+/** Runs the Kafka load once. */
 type Load = (
   peer: RunningPeer,
   topic: string,
   partitions: number,
-  rate?: number,
-  beside?: (seconds: number) => Promise<void>,
-  seconds?: number,
-) => Promise<Record<keyof typeof UNITS, number>>
+  options?: LoadOptions,
+) => Promise<Watched<{ readonly metrics: Record<keyof typeof UNITS, number> }>>
+
+/** A kind of topic on a running broker, whose results are recorded under `name`. */
+interface Side {
+  readonly name: string
+  readonly peer: RunningPeer
+  /** The prefix of the topics, whose names end in their partition count. */
+  readonly topic: string
+  readonly configs?: Readonly<Record<string, string>>
+}
+
+/** The state that the steps of the comparison with Kafka share. */
+interface Bench {
+  readonly plan: Plan
+  readonly load: Load
+  readonly disk: BlockDevice
+  readonly samples: Samples
+}
 
 async function withLoad(
   plan: Plan,
@@ -69,93 +99,127 @@ async function withLoad(
   const lines = createInterface(client.stdout)[Symbol.asyncIterator]()
   const nextLine = async (): Promise<string> =>
     (await lines.next()).value ?? Promise.reject(new Error('the load generator has failed'))
-  const load: Load = async (
-    peer,
-    topic,
-    partitions,
-    rate = RECORDS_PER_SECOND,
-    beside,
-    seconds = defaultSeconds,
-  ) => {
+  const load: Load = async (peer, topic, partitions, options = {}) => {
+    const { rate = RECORDS_PER_SECOND, seconds = defaultSeconds, beside } = options
     client.stdin.write(`${peer.bootstrap} ${topic} ${partitions} ${rate} ${seconds}\n`)
     await nextLine()
-    const before = { cpu: peer.cpuSeconds(), writes: disk.writeCount, ms: performance.now() }
-    const [line] = await Promise.all([nextLine(), beside?.(seconds)])
-    const [p50, p99] = line.split(' ').map(Number) as [number, number]
-    return {
-      p50,
-      p99,
-      'broker CPU': (1e6 * (peer.cpuSeconds() - before.cpu)) / (rate * seconds),
-      'disk writes': (1000 * (disk.writeCount - before.writes)) / (performance.now() - before.ms),
-    }
+    return await watchSaturation(rate, async () => {
+      const before = { cpu: peer.cpuSeconds(), writes: disk.writeCount, ms: performance.now() }
+      const [elapsedSeconds] = await Promise.all([nextLine(), beside?.(seconds)])
+      const costs = {
+        'broker CPU': (1e6 * (peer.cpuSeconds() - before.cpu)) / (rate * seconds),
+        'disk writes': (1000 * (disk.writeCount - before.writes)) / (performance.now() - before.ms),
+      }
+      const latenciesMs = (JSON.parse(await nextLine()) as number[]).map((us) => us / 1000)
+      const metrics = { p50: percentile(latenciesMs, 0.5), p99: percentile(latenciesMs, 0.99), ...costs }
+      return { metrics, latenciesMs, seconds: Number(elapsedSeconds) }
+    })
   }
   return { sections: await work(plan, load, disk).finally(() => client.kill()) }
 }
 
 async function compareWithKafka(plan: Plan, load: Load, disk: BlockDevice): Promise<Section[]> {
-  const samples = new Samples()
-  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
+  const bench = { plan, load, disk, samples: new Samples() }
   await withPeers(plan, {}, async (peers) => {
-    const sides = peers.map((peer) => ({ peer, name: peer.contender.name, topic: 'plain', configs: {} }))
-    if (plan.hasReferences && peers[1] !== undefined)
-      sides.push({ peer: peers[1], name: SYNCING, topic: 'synced', configs: { 'flush.messages': '1' } })
+    const sides = sidesOf(plan, peers)
     for (const count of PARTITION_COUNTS) {
+      const secondsMax = count === PARTITION_COUNTS[0] ? WARM_UP_SECONDS_MAX : 0
       for (const { peer, topic, configs } of sides) {
         await peer.createTopic(topic + count, count, configs)
-        const secondsMax = count === PARTITION_COUNTS[0] ? WARM_UP_SECONDS_MAX : 0
         await warmUp(plan, [peer.pid], secondsMax, () => load(peer, topic + count, count))
       }
-      for (let run = 0; run < plan.runs; run++)
-        for (const kind of DISKS)
-          for (const { peer, name, topic } of run % 2 === 0 ? sides : sides.toReversed()) {
-            plan.log(`everyday: ${count} partitions, ${kind}, run ${run + 1} of ${plan.runs}, ${name}`)
-            const measure = () => withJitPercent([peer.pid], () => load(peer, topic + count, count))
-            const { result, jitPercent } = await (kind === 'no limit'
-              ? measure()
-              : disk.withIopsLimit(peer.pid, IOPS, measure))
-            for (const [metric, value] of Object.entries({ ...result, jitPercent }))
-              samples.add(name, `${count} partitions, ${kind}, ${metric}`, value)
-          }
-      for (let run = 0; count === 1000 && run < plan.runs; run++)
-        for (const { peer, name, topic } of sides.filter(({ name }) => name !== SYNCING)) {
-          plan.log(`everyday: a stall, run ${run + 1} of ${plan.runs}, ${name}`)
-          const measure = () =>
-            load(peer, topic + count, count, undefined, () => stall(peer), STALL.loadSeconds)
-          samples.add(name, STALL.what, (await disk.withIopsLimit(peer.pid, IOPS, measure)).p50)
-        }
+      const unlimitedSides = sides.filter(({ name }) => name !== CACHED)
+      await measureSteadyLoad(bench, unlimitedSides, count, 'no limit')
+      const skipReasons = await measureSteadyLoad(bench, sides, count, LIMITED)
+      if (count === STALL.partitions) {
+        if (skipReasons === null) await measureStall(bench, sides.slice(0, peers.length))
+        else bench.samples.skip([STALL.what], skipReasons)
+      }
       for (const { peer, topic } of sides) await peer.deleteTopic(topic + count)
     }
   })
-  const loads = PARTITION_COUNTS.flatMap((count) => DISKS.map((kind) => `${count} partitions, ${kind}`))
-  const section = (title: string, reference: string): Section => ({
+  return comparisonSections(bench)
+}
+
+/** Returns each broker with its default settings, followed by each with the durability of the other. */
+function sidesOf({ hasReferences }: Plan, peers: readonly RunningPeer[]): Side[] {
+  const sides = peers.map((peer): Side => ({ name: peer.contender.name, peer, topic: 'plain' }))
+  if (!hasReferences) return sides
+  const [ours, theirs] = peers
+  sides.push({ name: CACHED, peer: ours!, topic: 'cached', configs: { durability: 'cached' } })
+  if (theirs !== undefined)
+    sides.push({ name: SYNCING, peer: theirs, topic: 'synced', configs: { 'flush.messages': '1' } })
+  return sides
+}
+
+/** Measures the sides in turns. Resolves to the reasons if the load was skipped, and otherwise to null. */
+async function measureSteadyLoad(
+  { plan, load, disk, samples }: Bench,
+  sides: readonly Side[],
+  count: number,
+  kind: (typeof DISKS)[number],
+): Promise<Saturation[] | null> {
+  const what = `${count} partitions, ${kind}`
+  const loadOnDisk = ({ peer, topic }: Side, options?: LoadOptions): ReturnType<Load> => {
+    const work = () => load(peer, topic + count, count, options)
+    return kind === LIMITED ? disk.withIopsLimit(peer.pid, IOPS, work) : work()
+  }
+  const skipReasons = await probeLoad(sides, (side, seconds) => loadOnDisk(side, { seconds }))
+  if (skipReasons !== null) {
+    const metrics = Object.keys(UNITS).map((metric) => `${what}, ${metric}`)
+    samples.skip(metrics, skipReasons)
+    return skipReasons
+  }
+  for (let run = 0; run < plan.runs; run++)
+    for (const side of run % 2 === 0 ? sides : sides.toReversed()) {
+      plan.log(`everyday: ${what}, run ${run + 1} of ${plan.runs}, ${side.name}`)
+      const { result, jitPercent } = await withJitPercent([side.peer.pid], () => loadOnDisk(side))
+      for (const [metric, value] of Object.entries({ ...result.metrics, jitPercent }))
+        samples.add(side.name, `${what}, ${metric}`, value, result.saturation)
+    }
+  return null
+}
+
+async function measureStall({ plan, load, disk, samples }: Bench, sides: readonly Side[]): Promise<void> {
+  const { what, partitions, loadSeconds } = STALL
+  for (let run = 0; run < plan.runs; run++)
+    for (const { name, peer, topic } of sides) {
+      plan.log(`everyday: a stall, run ${run + 1} of ${plan.runs}, ${name}`)
+      const { metrics, saturation } = await disk.withIopsLimit(peer.pid, IOPS, () =>
+        load(peer, topic + partitions, partitions, { seconds: loadSeconds, beside: () => stall(peer) }),
+      )
+      samples.add(name, what, metrics.p50, saturation)
+    }
+}
+
+function comparisonSections({ plan, samples }: Bench): Section[] {
+  const section = (title: string, ours: string, reference: string, disks: readonly string[]): Section => ({
     title,
     reference,
-    rows: loads.flatMap((name) =>
-      Object.entries(UNITS).map(([metric, unit]): Row => {
-        const what = `${name}, ${metric}`
-        const jitPercent = samples.of(reference, `${name}, jitPercent`)
-        return {
-          what,
-          unit,
-          ours: samples.of(plan.ours.name, what),
-          theirs: samples.of(reference, what),
-          jitPercent,
-        }
-      }),
+    rows: PARTITION_COUNTS.flatMap((count) => disks.map((kind) => `${count} partitions, ${kind}`)).flatMap(
+      (name) =>
+        Object.entries(UNITS).map(([metric, unit]): Row => {
+          const what = `${name}, ${metric}`
+          const jitPercent = samples.of(reference, `${name}, jitPercent`)
+          return { what, unit, ...samples.figures(what, ours, reference), jitPercent }
+        }),
     ),
     notes: [
       `Four Java producers send ${RECORDS_PER_SECOND} records/s of 1 KiB. Latency ends at the consumer.`,
     ],
   })
   const kafka = plan.theirs?.name ?? 'Kafka'
-  const { what } = STALL
-  const stallSection: Section = {
-    title: 'Catching up after a stall',
-    reference: kafka,
-    rows: [{ what, unit: 'ms', ours: samples.of(plan.ours.name, what), theirs: samples.of(kafka, what) }],
-    notes: [`The broker is paused for the first ${STALL.ms / 1000} of ${STALL.loadSeconds} s.`],
-  }
-  return [section('Millrace syncing, Kafka not', kafka), section('Both syncing', SYNCING), stallSection]
+  return [
+    section('Millrace syncing, Kafka not', plan.ours.name, kafka, DISKS),
+    section('Neither syncing', CACHED, kafka, [LIMITED]),
+    section('Both syncing', plan.ours.name, SYNCING, DISKS),
+    {
+      title: 'Catching up after a stall',
+      reference: kafka,
+      rows: [{ what: STALL.what, unit: 'ms', ...samples.compare(plan, STALL.what) }],
+      notes: [`The broker is paused for the first ${STALL.ms / 1000} of ${STALL.loadSeconds} s.`],
+    },
+  ]
 }
 
 async function stall({ pid }: RunningPeer): Promise<void> {
@@ -179,6 +243,21 @@ async function measureServices(plan: Plan, load: Load, disk: BlockDevice): Promi
     'counter increment': (index) => counters.increment('everyday', `page-${index % 1000}`),
   }
   const samples = new Samples()
+  const measure = async (side: string, factor: number): Promise<void> => {
+    const callRate = factor * SERVICE_CALLS_PER_SECOND
+    const beside = async (seconds: number): Promise<void> => {
+      const { byName, saturation } = await watchSaturation(callRate, () =>
+        callAtFixedRate(calls, callRate, seconds),
+      )
+      for (const name of Object.keys(calls))
+        samples.add(side, name, percentile(byName.of(name, 'ms'), 0.99), saturation)
+    }
+    const { metrics, saturation } = await load(peer, 'plain', 100, {
+      rate: factor * RECORDS_PER_SECOND,
+      beside,
+    })
+    samples.add(side, 'Kafka record', metrics.p99, saturation)
+  }
   try {
     await peer.createTopic('plain', 100)
     await queues.set('everyday', {})
@@ -188,15 +267,8 @@ async function measureServices(plan: Plan, load: Load, disk: BlockDevice): Promi
     await disk
       .withIopsLimit(peer.pid, IOPS, async () => {
         for (let run = -2; run < plan.runs; run++)
-          for (const factor of run < 0 ? [1] : RATE_FACTORS) {
-            const side = run < 0 ? 'warm-up' : String(factor)
-            const { p99 } = await load(peer, 'plain', 100, factor * RECORDS_PER_SECOND, async (seconds) => {
-              const latencies = await callAtFixedRate(calls, factor * SERVICE_CALLS_PER_SECOND, seconds)
-              for (const name of Object.keys(calls))
-                samples.add(side, name, percentile(latencies.of(name, 'ms'), 0.99))
-            })
-            samples.add(side, 'Kafka record', p99)
-          }
+          for (const factor of run < 0 ? [1] : RATE_FACTORS)
+            await measure(run < 0 ? 'warm-up' : String(factor), factor)
       })
       .finally(() => worker.stop())
   } finally {
@@ -208,7 +280,7 @@ async function measureServices(plan: Plan, load: Load, disk: BlockDevice): Promi
     rows: [...Object.keys(calls), 'Kafka record'].map((name) => ({
       what: `${name}, p99`,
       unit: 'ms',
-      ours: samples.of(String(factor), name),
+      ...samples.figures(name, String(factor)),
       bars: [{ of: 'value', atMost: 100 }],
     })),
     notes: ['The records go to 100 partitions. The broker has 3,000 IOPS.'],
@@ -220,8 +292,9 @@ async function callAtFixedRate(
   calls: Record<string, (index: number) => Promise<unknown>>,
   rate: number,
   seconds: number,
-): Promise<Samples> {
-  const latencies = new Samples()
+): Promise<FixedRateRun & { readonly byName: Samples }> {
+  const byName = new Samples()
+  const latenciesMs: number[] = []
   const entries = Object.entries(calls)
   const pending: Promise<unknown>[] = []
   const errors: unknown[] = []
@@ -230,14 +303,14 @@ async function callAtFixedRate(
     const scheduledMs = startMs + (1000 * index) / rate
     while (performance.now() < scheduledMs) await sleep(1)
     const [name, call] = entries[index % entries.length]!
-    pending.push(
-      call(index).then(
-        () => latencies.add(name, 'ms', performance.now() - scheduledMs),
-        (error) => errors.push(error),
-      ),
-    )
+    const record = (): void => {
+      const latencyMs = performance.now() - scheduledMs
+      byName.add(name, 'ms', latencyMs)
+      latenciesMs.push(latencyMs)
+    }
+    pending.push(call(index).then(record, (error) => errors.push(error)))
   }
   await Promise.all(pending)
   if (errors.length > 0) throw errors[0]
-  return latencies
+  return { byName, latenciesMs, seconds: (performance.now() - startMs) / 1000 }
 }

@@ -11,7 +11,6 @@ const SUPPRESSION =
  * delete its row and its `biome-ignore` comment.
  */
 const EXEMPTIONS: readonly string[] = [
-  'bench/suites/everyday.ts',
   'scripts/codecs/reader-source.ts',
   'scripts/tidy/function-length-and-docstrings.ts',
   'scripts/tidy/source-file.ts',
