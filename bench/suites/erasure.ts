@@ -15,6 +15,8 @@ import { pollUntil } from '../load/partition-probe.ts'
 import { runWireLoad } from '../load/wire-load.ts'
 import type { Section } from '../report/result.ts'
 import { RunningPeer, settleDisk } from '../systems/running-broker.ts'
+import { Samples } from './measurement-collector.ts'
+import { watchSaturation } from './saturation.ts'
 import type { Plan, Suite } from './suite.ts'
 
 const RUNS_MAX = 3
@@ -145,19 +147,22 @@ async function measureLatency(plan: Plan): Promise<Section> {
   const load = { mode: 'produce', port: peer.port, partitions: 1, connections: 1, recordBytes: 1000 } as const
   // The measurement ends before the pass does.
   const batches = Math.max(100, Math.floor((500 * 1.4 * bytes) / THROTTLE_BYTES_PER_SECOND))
-  const p99 = async () =>
-    (
-      await runWireLoad({
+  const samples = new Samples()
+  const batchesPerSecond = 500
+  const measure = async (side: string): Promise<void> => {
+    const { p99, saturation } = await watchSaturation(batchesPerSecond, async () => {
+      const outcome = await runWireLoad({
         ...load,
         topic: 'live',
         inFlight: 16,
         batchRecords: 1,
-        batchesPerSecond: 500,
+        batchesPerSecond,
         batches,
       })
-    ).p99
-  const ours: number[] = []
-  const theirs: number[] = []
+      return { ...outcome, count: outcome.records }
+    })
+    samples.add(side, 'p99', p99, saturation)
+  }
   try {
     for (const topic of ['live', 'erased']) await peer.createTopic(topic, 1)
     await runWireLoad({
@@ -168,10 +173,10 @@ async function measureLatency(plan: Plan): Promise<Section> {
       keys: 1000,
       batches: Math.ceil(bytes / 1e5),
     })
-    await p99()
+    await measure('warm-up')
     for (let run = 0; run < Math.min(plan.runs, RUNS_MAX); run++) {
       await settleDisk()
-      theirs.push(await p99())
+      await measure('no erasure')
       const body = JSON.stringify({ keys: [`key-${run}`], topics: ['erased'], confirm: true })
       const response = await fetch(url, {
         method: 'POST',
@@ -181,7 +186,7 @@ async function measureLatency(plan: Plan): Promise<Section> {
       if (!response.ok) throw new Error(`the erasure request failed: ${await response.text()}`)
       const { id } = (await response.json()) as { id: string }
       await sleep(START_MS)
-      ours.push(await p99())
+      await measure('erasure')
       const status = async () =>
         (await (await fetch(`${url}/${id}`)).json()) as { completed_at_ms: number | null }
       await pollUntil('the erasure', async () => (await status()).completed_at_ms !== null, 200)
@@ -192,7 +197,14 @@ async function measureLatency(plan: Plan): Promise<Section> {
   return {
     title: 'Producing during a throttled pass',
     reference: 'no erasure',
-    rows: [{ what: 'p99 latency', unit: 'ms', ours, theirs, bars: [{ of: 'ratio', atMost: 2 }] }],
+    rows: [
+      {
+        what: 'p99 latency',
+        unit: 'ms',
+        ...samples.figures('p99', 'erasure', 'no erasure'),
+        bars: [{ of: 'ratio', atMost: 2 }],
+      },
+    ],
     notes: [
       'One broker with the default throttle. A producer sends 500 requests per second with acks=all to another topic on the same disk.',
     ],

@@ -7,8 +7,10 @@ import { percentile } from '../../test/support/checkers/statistics.ts'
 import { uniqueName } from '../../test/support/data/unique-names.ts'
 import { freePorts } from '../../test/support/runtime/free-ports.ts'
 import { sleep } from '../../test/support/runtime/wait.ts'
+import type { Latencies } from '../load/load-generator.ts'
 import type { Row } from '../report/result.ts'
 import { Samples } from './measurement-collector.ts'
+import { type Watched, watchSaturation } from './saturation.ts'
 import type { Plan, Suite, SuiteOutput } from './suite.ts'
 
 const ROUND_TRIP_MS = 100
@@ -32,8 +34,8 @@ type Call = (method: string, path: string, body?: unknown) => Promise<{ value?: 
 async function runRegions(plan: Plan): Promise<SuiteOutput> {
   const samples = new Samples()
   const rows = new Map<string, Omit<Row, 'ours'>>()
-  const record = (what: string, unit: string, value: number, atMost?: number) => {
-    samples.add('ours', what, value)
+  const record = (run: Watched, what: string, unit: string, value: number, atMost?: number) => {
+    samples.add('ours', what, value, run.saturation)
     rows.set(what, { what, unit, ...(atMost !== undefined && { bars: [{ of: 'value', atMost }] }) })
     plan.log(`  regions: ${what}: ${value.toFixed(1)} ${unit}`)
   }
@@ -41,16 +43,18 @@ async function runRegions(plan: Plan): Promise<SuiteOutput> {
   for (let run = 0; run < plan.runs; run++)
     await withRegions(plan, async (home, other) => {
       await convergenceTimes(home, other, WARM_UP_MS, 'warm')
-      const times = await convergenceTimes(home, other, durationMs, 'measured')
-      record('Counter convergence, p50', 'ms', percentile(times, 0.5))
-      record('Counter convergence, p99', 'ms', percentile(times, 0.99), 1_000)
+      const probes = await convergenceTimes(home, other, durationMs, 'measured')
+      record(probes, 'Counter convergence, p50', 'ms', percentile(probes.latenciesMs, 0.5))
+      record(probes, 'Counter convergence, p99', 'ms', percentile(probes.latenciesMs, 0.99), 1_000)
       for (const mode of MODES) {
         await home('PUT', `limits/${mode}?domain=global`, { limit: 1_000, window: '1s', mode })
         await checkLatencies(other, mode, WARM_UP_MS)
-        const latencies = await checkLatencies(other, mode, durationMs)
+        const checks = await checkLatencies(other, mode, durationMs)
+        const latencies = checks.latenciesMs
         const slowPercent = (100 * latencies.filter((ms) => ms >= ROUND_TRIP_MS).length) / latencies.length
-        record(`Check in ${mode} mode, p99`, 'ms', percentile(latencies, 0.99))
+        record(checks, `Check in ${mode} mode, p99`, 'ms', percentile(latencies, 0.99))
         record(
+          checks,
           `Checks in ${mode} mode that took a round trip`,
           '%',
           slowPercent,
@@ -63,7 +67,7 @@ async function runRegions(plan: Plan): Promise<SuiteOutput> {
       `of a distinct element until the other region returns both, while ${BUSY_COUNTERS} other counters change in both ` +
       `regions. The region that is not the home checks one key ${CHECKS_PER_SECOND} times per second.`,
   ]
-  const measured = [...rows.values()].map((row) => ({ ...row, ours: samples.of('ours', row.what) }))
+  const measured = [...rows.values()].map((row) => ({ ...row, ...samples.figures(row.what, 'ours') }))
   return { sections: [{ title: 'Two regions', reference: null, rows: measured, notes }] }
 }
 
@@ -122,15 +126,28 @@ async function atRate<Result>(
   return Promise.all(results)
 }
 
+/** Like `atRate` for calls that resolve to a latency, but also checks the run for saturation. */
+function latenciesAtRate(
+  perSecond: number,
+  durationMs: number,
+  work: (index: number) => Promise<number>,
+): Promise<Watched<Latencies>> {
+  return watchSaturation(perSecond, async () => {
+    const startMs = performance.now()
+    const latenciesMs = await atRate(perSecond, durationMs, work)
+    return { latenciesMs, seconds: (performance.now() - startMs) / 1_000 }
+  })
+}
+
 async function convergenceTimes(
   first: Call,
   second: Call,
   durationMs: number,
   prefix: string,
-): Promise<number[]> {
+): Promise<Watched<Latencies>> {
   const busy = Array.from({ length: BUSY_COUNTERS }, (_, index) => ({ name: `busy-${index}` }))
   const load = atRate(20, durationMs, (index) => (index % 2 ? first : second)('POST', 'counters/web', busy))
-  const probes = atRate(10, durationMs, async (index) => {
+  const probes = latenciesAtRate(10, durationMs, async (index) => {
     const [from, to] = index % 2 ? [first, second] : [second, first]
     const name = `${prefix}-${index}`
     await Promise.all([
@@ -150,8 +167,8 @@ async function convergenceTimes(
   return (await Promise.all([probes, load]))[0]
 }
 
-function checkLatencies(call: Call, name: string, durationMs: number): Promise<number[]> {
-  return atRate(CHECKS_PER_SECOND, durationMs, async () => {
+function checkLatencies(call: Call, name: string, durationMs: number): Promise<Watched<Latencies>> {
+  return latenciesAtRate(CHECKS_PER_SECOND, durationMs, async () => {
     const startMs = performance.now()
     await call('POST', 'limit-checks?domain=global', { name, key: 'ann' })
     return performance.now() - startMs

@@ -18,6 +18,7 @@ import type { Row, Section } from '../report/result.ts'
 import type { Contender } from '../systems/broker-under-test.ts'
 import { RunningPeer, settleDisk } from '../systems/running-broker.ts'
 import { Samples } from './measurement-collector.ts'
+import { watchSaturation } from './saturation.ts'
 import { contendersOf, type Plan, type Suite, type SuiteOutput } from './suite.ts'
 
 const PARTITIONS = 4
@@ -158,30 +159,32 @@ async function measureLogins(plan: Plan, samples: Samples): Promise<void> {
   const control = await startLoginBroker(plan)
   const topic = uniqueName('beside-logins')
   const seconds = SECONDS * plan.scale
-  const measureProduceP99 = async (): Promise<number> => {
-    const { p99 } = await runWireLoad({
-      mode: 'produce',
-      port: measured.plain,
-      topic,
-      partitions: 1,
-      connections: 1,
-      inFlight: WRITES_PER_SECOND,
-      recordBytes: 100,
-      batchRecords: 1,
-      batches: Math.ceil(WRITES_PER_SECOND * seconds),
-      batchesPerSecond: WRITES_PER_SECOND,
+  const measureProduce = () =>
+    watchSaturation(WRITES_PER_SECOND, async () => {
+      const outcome = await runWireLoad({
+        mode: 'produce',
+        port: measured.plain,
+        topic,
+        partitions: 1,
+        connections: 1,
+        inFlight: WRITES_PER_SECOND,
+        recordBytes: 100,
+        batchRecords: 1,
+        batches: Math.ceil(WRITES_PER_SECOND * seconds),
+        batchesPerSecond: WRITES_PER_SECOND,
+      })
+      return { ...outcome, count: outcome.records }
     })
-    return p99
-  }
   try {
     await measured.broker.createTopic(topic, 1)
-    await measureProduceP99()
-    samples.add('ours', WITHOUT_LOGINS, await measureProduceP99())
+    await measureProduce()
+    const alone = await measureProduce()
+    samples.add('ours', WITHOUT_LOGINS, alone.p99, alone.saturation)
     for (const { name, ...task } of LOGINS)
       for (const [where, { authenticated }] of [[CONTROL, control] as const, ['ours', measured] as const]) {
         const loggingIn = logIn({ ...task, port: authenticated, seconds: seconds + 2 * LEAD_SECONDS })
-        const [p99, { perSecond }] = await Promise.all([measureProduceP99(), loggingIn])
-        samples.add(where, name, p99)
+        const [{ p99, saturation }, { perSecond }] = await Promise.all([measureProduce(), loggingIn])
+        samples.add(where, name, p99, saturation)
         samples.add(where, `${name}: rate`, perSecond)
         plan.log(`  ${name}, ${where}: p99 ${p99.toFixed(2)} ms at ${perSecond.toFixed(0)} logins/s`)
       }
@@ -278,13 +281,12 @@ function tlsSection(plan: Plan, samples: Samples): Section {
 }
 
 function loginSection(samples: Samples): Section {
-  const alone: Row = { what: 'without logins', unit: 'ms', ours: samples.of('ours', WITHOUT_LOGINS) }
+  const alone: Row = { what: 'without logins', unit: 'ms', ...samples.figures(WITHOUT_LOGINS, 'ours') }
   const rows = LOGINS.flatMap(({ name, perSecond }): Row[] => [
     {
       what: `beside ${name}`,
       unit: 'ms',
-      ours: samples.of('ours', name),
-      theirs: samples.of(CONTROL, name),
+      ...samples.figures(name, 'ours', CONTROL),
       bars: [{ of: 'ratio', atMost: 2 }],
     },
     {

@@ -5,6 +5,7 @@ import type { WebhooksOutcome, WebhooksTask } from '../load/webhooks-main.ts'
 import type { Section } from '../report/result.ts'
 import { RunningPeer } from '../systems/running-broker.ts'
 import { Samples } from './measurement-collector.ts'
+import { watchSaturation } from './saturation.ts'
 import type { Plan, Suite, SuiteOutput } from './suite.ts'
 
 const RUNS_MAX = 3
@@ -65,11 +66,25 @@ async function measureBroker(
 
 async function measure(_plan: Plan, samples: Samples, what: string, task: WebhooksTask): Promise<void> {
   const args = [builtFile('bench/load/webhooks-main.js'), JSON.stringify(task)]
-  const [outcome] = await runJson<WebhooksOutcome>(process.execPath, args, { timeoutMs: TIMEOUT_MS })
-  samples.add('ours', what, outcome!.perSecond)
-  samples.add('ours', `${what}, p50`, outcome!.p50Ms)
-  samples.add('ours', `${what}, p99`, outcome!.p99Ms)
-  samples.add('ours', `${what}, inversions`, outcome!.inversions ?? 0)
+  const load = async (): Promise<WebhooksOutcome> =>
+    (await runJson<WebhooksOutcome>(process.execPath, args, { timeoutMs: TIMEOUT_MS }))[0]!
+  const { saturation, ...outcome } =
+    task.kind === 'each' ? await watchDeliveries(task, load) : { ...(await load()), saturation: null }
+  samples.add('ours', what, outcome.perSecond)
+  samples.add(what, 'p50', outcome.p50Ms, saturation)
+  samples.add(what, 'p99', outcome.p99Ms, saturation)
+  samples.add('ours', `${what}, inversions`, outcome.inversions ?? 0)
+}
+
+function watchDeliveries(
+  { perSecond, seconds, failingShare }: Extract<WebhooksTask, { kind: 'each' }>,
+  load: () => Promise<WebhooksOutcome>,
+) {
+  // Only healthy webhooks count deliveries. One `failingShare` of the webhooks hangs, and another returns errors.
+  return watchSaturation(perSecond * (1 - 2 * failingShare), async () => {
+    const outcome = await load()
+    return { ...outcome, seconds, count: outcome.perSecond * seconds }
+  })
 }
 
 function deliveries(samples: Samples): Section {
@@ -101,13 +116,13 @@ function latencies(samples: Samples): Section {
       {
         what: 'p50',
         unit: 'ms',
-        ours: samples.of('ours', 'steady, p50'),
+        ...samples.figures('p50', 'steady'),
         bars: [{ of: 'value', atMost: 10 }],
       },
       {
         what: '99 % within',
         unit: 'ms',
-        ours: samples.of('ours', 'steady, p99'),
+        ...samples.figures('p99', 'steady'),
         bars: [{ of: 'value', atMost: 100 }],
       },
     ],
@@ -118,8 +133,6 @@ function latencies(samples: Samples): Section {
 }
 
 function isolation(samples: Samples): Section {
-  const healthy = samples.of('ours', 'healthy, p99')
-  const failing = samples.of('ours', 'failing, p99')
   return {
     title: 'Isolation from failing webhooks',
     reference: 'all healthy',
@@ -127,15 +140,13 @@ function isolation(samples: Samples): Section {
       {
         what: '99 % within',
         unit: 'ms',
-        ours: failing,
-        theirs: healthy,
+        ...samples.figures('p99', 'failing', 'healthy'),
         bars: [{ of: 'ratio', atMost: 2 }],
       },
       {
         what: 'p50',
         unit: 'ms',
-        ours: samples.of('ours', 'failing, p50'),
-        theirs: samples.of('ours', 'healthy, p50'),
+        ...samples.figures('p50', 'failing', 'healthy'),
       },
       {
         what: 'memory of the broker',
