@@ -9,7 +9,7 @@ const MANIFEST = 'src/backup/repository/manifest.js'
 export const NEXT_LEVEL = RELEASE_LEVEL_MAX + 1
 const LEVEL_IMPORT = "import { releaseLevelOf } from '../metadata/features.js';\n"
 
-/** What the next release stores in the field that it adds to each job and lock, once its level is finalized. */
+/** The value of the field that the next release adds to each job and lock, once its level is finalized. */
 export const ADDED_VALUE = 0x1234
 const JOB_GATE = `addedField: featureLevel >= ${NEXT_LEVEL} ? ${ADDED_VALUE} : 0,`
 const MANIFEST_GATE = `const addedField = backup.featureLevel >= ${NEXT_LEVEL} ? ${ADDED_VALUE} : undefined;`
