@@ -75,6 +75,7 @@ async function restoreForged(forgery: Forgery): Promise<MemoryFileSystem> {
     sequence: 1,
     clusterId: 'cluster',
     repositoryId: 'repository',
+    featureLevel: 1,
     takenAtMs: 1,
     partitionCount: 2,
     byteLength: 0,
