@@ -1,4 +1,5 @@
 import { runUnchecked } from '../test/support/runtime/child-process.ts'
+import { GENERATORS } from './generators.ts'
 
 /**
  * Runs all static checks in parallel. Prints the most useful failures first, then a summary. Runs from
@@ -33,21 +34,7 @@ const steps: readonly Step[] = [
   startStep('console types', 'tsc', '-p', 'src/console', '--checkers', '1'),
   startStep('tidy', 'node', 'dist/scripts/tidy.js'),
   startStep('format and lint', 'biome', 'check', '--error-on-warnings', '.'),
-  startStep('codecs', 'node', 'dist/scripts/generate-codecs.js', '--check'),
-  startStep(
-    'docs/reference/configuration.md',
-    'node',
-    'dist/scripts/generate-configuration-doc.js',
-    '--check',
-  ),
-  startStep('docs/reference/cli.md', 'node', 'dist/scripts/generate-cli-doc.js', '--check'),
-  startStep('docs/reference/protocol.md', 'node', 'dist/scripts/generate-protocol-doc.js', '--check'),
-  startStep('docs/reference/openapi.json', 'node', 'dist/scripts/generate-openapi.js', '--check'),
-  startStep('docs/reference/http.md', 'node', 'dist/scripts/generate-http-doc.js', '--check'),
-  startStep('docs/reference/metrics.md', 'node', 'dist/scripts/generate-metrics-doc.js', '--check'),
-  startStep('docs/reference/redis-commands.md', 'node', 'dist/scripts/generate-redis-doc.js', '--check'),
-  startStep('deploy/kubernetes.yaml', 'node', 'dist/scripts/generate-kubernetes-manifests.js', '--check'),
-  startStep('types of the HTTP client', 'node', 'dist/scripts/generate-http-client-types.js', '--check'),
+  ...GENERATORS.map(({ output, script }) => startStep(output, 'node', script, '--check')),
   build,
 ]
 const passed: string[] = []
