@@ -45,7 +45,10 @@ const CHECK_INTERVAL_MS = 10_000
 
 /** The thresholds of the write-ahead log. Simulations lower them. */
 export interface WalLimits {
-  /** The small writes per second from which the WAL is used. Below that rate, a sync per write costs nothing. */
+  /**
+   * The small writes per second from which the WAL is used. Below that rate, a sync per write costs nothing. With 0, the
+   * first write starts the WAL. With -1, it also does not stop when it is idle.
+   */
   readonly writeRateMin: number
   /** The size of a file at which a checkpoint starts, for up to 128 logs. */
   readonly fileBytes: number
@@ -422,7 +425,10 @@ export class WriteAheadLog {
     return this.#failedFile !== null || this.#closing.signal.aborted ? 1 : this.#fillRatio
   }
 
-  /** Switches to another file, syncs the segments that the old one covers, and then recycles or removes it. */
+  /**
+   * Switches to another file, syncs the segments that the old one covers, and then recycles or removes it. Each purge
+   * also runs it, even if there is no file.
+   */
   readonly #checkpoint = coalesce(async () => {
     const { health, environment } = this.#context
     const { signal } = this.#closing
