@@ -6,6 +6,7 @@ import { uuidFromString, uuidToString } from '../../base/uuid.ts'
 import { loadAllGroupTypes } from '../../broker/coordinator/groups/group-type-registry.ts'
 import { erasuresOf } from '../../broker/erasure/stored-erasure.ts'
 import { lineageEvent } from '../../broker/metadata/cluster-lineage.ts'
+import { releaseLevelOf } from '../../broker/metadata/features.ts'
 import { effectiveOverrides } from '../../broker/metadata/internal-topic-configs.ts'
 import { METADATA_TOPIC, OFFSETS_TOPIC, TRANSACTION_TOPIC } from '../../broker/metadata/internal-topics.ts'
 import type { MetadataState } from '../../broker/metadata/metadata-image.ts'
@@ -292,6 +293,8 @@ export class Restore {
   async apply(store: ObjectStore, backup: BackupManifest): Promise<MetadataState> {
     checkSuccessor(store, this.progress.backup, backup)
     const state = await this.#readMetadata(store, backup)
+    // An older release must reject the directory before it has any record of this level.
+    await this.directory!.raiseFeatureLevel(releaseLevelOf(state))
     this.#erasures = await readErasuresFor(store, backup)
     // A backup can still contain logs of a topic that was being deleted.
     const entries = backup.partitions.filter(

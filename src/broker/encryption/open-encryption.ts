@@ -1,4 +1,5 @@
 import { OptionsError } from '../../base/options.ts'
+import { checkFeatureLevel } from '../../storage/directory/directory-format.ts'
 import {
   throwIfEncryptedSegment,
   throwIfKeyRequired,
@@ -8,7 +9,7 @@ import type { BrokerEncryption, EncryptionSettings } from './broker-encryption.t
 
 /**
  * Checks the configured key against a data directory, and writes nothing. Resolves to null if encryption is off.
- * @throws StorageError `unsupported-format` if the key is missing or wrong
+ * @throws StorageError `unsupported-format` if the key is missing or wrong, or the directory's feature level is too new
  */
 export async function openEncryption(
   settings: EncryptionSettings,
@@ -20,8 +21,11 @@ export async function openEncryption(
   const names = 'log.encryption.key.file or log.encryption.key.command'
   if (file !== null && command !== null) throw new OptionsError([`set either ${names}, not both`])
   const source = file !== null ? { file } : command !== null ? { command } : null
-  if (source !== null)
+  if (source !== null) {
+    // The key ring of a newer release could look damaged.
+    await checkFeatureLevel(fileSystem, path)
     return (await import('./broker-encryption.ts')).BrokerEncryption.open(settings, path, source)
+  }
   await throwIfKeyRequired(fileSystem, path, names)
   // Bootstrapping reads this log before recovery checks the others.
   const metadata = `${path}/${METADATA_TOPIC}-0`

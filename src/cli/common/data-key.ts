@@ -1,5 +1,6 @@
 import { dirname, resolve } from 'node:path'
 import { getOrCreate } from '../../base/collections.ts'
+import { checkFeatureLevel } from '../../storage/directory/directory-format.ts'
 import {
   throwIfEncryptedSegment,
   throwIfKeyRequired,
@@ -62,6 +63,8 @@ export async function fileSystemForRestore(
 ): Promise<FileSystem> {
   const keys = await readDataKeys(inner, options)
   if (keys === null) return throwIfKeyRequired(inner, path, OPTION_NAMES).then(() => inner, failCommand)
+  // The key ring of a newer release could look damaged.
+  await checkFeatureLevel(inner, path).catch(failCommand)
   const { openEncryptedDirectory } = await import('../../storage/encryption/encrypted-directory.ts')
   const opening = openEncryptedDirectory(inner, path, keys, (count) => environment.randomBytes(count))
   return (await opening.catch(failCommand)).fileSystem

@@ -37,8 +37,8 @@ import { removeHeldEntries } from '../wal/held-entries.ts'
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts'
 import {
   checkDirectoryFormat,
+  checkFeatureLevel,
   ensureFormatFile,
-  readFeatureLevel,
   writeFeatureLevel,
 } from './directory-format.ts'
 import {
@@ -208,7 +208,7 @@ export class DataDirectory {
       const ignoresCase = await fileSystem.ignoresCase(`${path}/${LOCK_NAME}`)
       const meta = await loadOrCreateIdentity(options)
       await ensureFormatFile(fileSystem, path)
-      const featureLevel = await readFeatureLevel(fileSystem, path)
+      const featureLevel = await checkFeatureLevel(fileSystem, path)
       const health = new DirectoryHealth()
       health.onExhaustionChange = (exhaustion, log) => {
         if (exhaustion === null) logger.info('disk space is available again; accepting writes', { path })

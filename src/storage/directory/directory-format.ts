@@ -31,20 +31,13 @@ const FIXARRAY = 0x90
 
 /**
  * Checks a data directory's format version and feature level without writing to disk. Call it before locking or
- * recovering the directory, because recovery would treat a newer format as corruption. Accepts a missing or empty directory, and a Kafka data directory.
+ * recovering the directory, because recovery would treat a newer format as corruption. Accepts a missing or empty
+ * directory, and a Kafka data directory.
  * @throws StorageError `unsupported-format`
  */
 export async function checkDirectoryFormat(fileSystem: FileSystem, path: string): Promise<void> {
   if ((await fileSystem.stat(path))?.isDirectory !== true) return
-  const level = await readFeatureLevel(fileSystem, path)
-  if (level > RELEASE_LEVEL_MAX) {
-    const advice = 'run the release that last used this data directory, or a newer one. No data was changed'
-    throw new StorageError(
-      'unsupported-format',
-      path,
-      unsupportedLevelMessage('the data directory', level, advice),
-    )
-  }
+  await checkFeatureLevel(fileSystem, path)
   const version = (await readFormatFile(fileSystem, path)) ?? (await inferVersion(fileSystem, path))
   if (version === null || version === FORMAT_VERSION) return
   const advice =
@@ -65,9 +58,22 @@ export async function ensureFormatFile(fileSystem: FileSystem, path: string): Pr
     await replaceFileAtomically(fileSystem, path, FORMAT_FILE_NAME, encodeFormatFile(FORMAT_VERSION))
 }
 
-/** Returns the feature level that a data directory has stored, or 1 if its file is missing or corrupt. */
-export async function readFeatureLevel(fileSystem: FileSystem, path: string): Promise<number> {
-  return (await readFormatFile(fileSystem, path, LEVEL_FILE_NAME)) ?? 1
+/**
+ * Returns the feature level that a data directory has stored, or 1 for a directory that does not exist.
+ * @throws StorageError `unsupported-format` if this release does not support that level
+ */
+export async function checkFeatureLevel(fileSystem: FileSystem, path: string): Promise<number> {
+  if ((await fileSystem.stat(path))?.isDirectory !== true) return 1
+  if ((await fileSystem.stat(`${path}/${LEVEL_FILE_NAME}`)) === null) return 1
+  // Level 1 has no file, so even a corrupt one proves level 2.
+  const level = (await readFormatFile(fileSystem, path, LEVEL_FILE_NAME)) ?? 2
+  if (level <= RELEASE_LEVEL_MAX) return level
+  const advice = 'run the release that last used this data directory, or a newer one. No data was changed'
+  throw new StorageError(
+    'unsupported-format',
+    path,
+    unsupportedLevelMessage('the data directory', level, advice),
+  )
 }
 
 /** Durably stores a data directory's feature level. Releases without that level then reject the directory. */

@@ -1,18 +1,24 @@
 import { pack } from 'msgpackr'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { encodeManifest, manifestKey } from '../../../src/backup/repository/manifest.ts'
 import { PackWriter } from '../../../src/backup/repository/pack-file-writer.ts'
 import { FORMAT_VERSION, RELEASE_LEVEL_MAX } from '../../../src/base/format-version.ts'
+import { RELEASE_FEATURE } from '../../../src/broker/metadata/features.ts'
+import { MetadataState } from '../../../src/broker/metadata/metadata-image.ts'
+import { fileSystemForRestore } from '../../../src/cli/common/data-key.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
 import { encodeFormatFile } from '../../../src/storage/directory/directory-format.ts'
 import { writeFileAndSync } from '../../../src/storage/files/file-system.ts'
 import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { listObjects } from '../../../src/storage/objects/object-store.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
+import { FakeIo } from '../../support/fakes/fake-cli-io.ts'
+import { ENCRYPTED, OLD, withKeys } from '../../support/fixtures/encryption.ts'
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
 import { openDirectory } from '../../support/fixtures/storage.ts'
 
 const FORMAT_FILE = '/data/format-version'
+const LEVEL_FILE = '/data/feature-level'
 const NEXT_LEVEL = RELEASE_LEVEL_MAX + 1
 const METADATA = '/data/__millrace_metadata-0'
 const SEGMENT = `${METADATA}/00000000000000000000.log`
@@ -105,6 +111,39 @@ it('rejects, without changes, a directory in which a newer release has stored it
   await directory.raiseFeatureLevel(NEXT_LEVEL)
   await directory.raiseFeatureLevel(1)
   expect(directory.featureLevel).toBe(NEXT_LEVEL)
+  await expectRejected(disk.crash(), new RegExp(`is at feature level ${NEXT_LEVEL}, .*No data was changed`))
+})
+
+it.each(['', '2 00000000\n'])('does not take the corrupt feature-level file %j for level 1', async (text) => {
+  const disk = await stoppedBrokerDisk()
+  await writeFileAndSync(disk, LEVEL_FILE, Buffer.from(text))
+  await expectRejected(disk, /is at feature level 2, .*No data was changed/)
+})
+
+it("reports a newer feature level, and does not advise to replace that release's key ring", async () => {
+  const fileSystem = await withKeys(await stoppedBrokerDisk(), OLD)
+  await writeFileAndSync(fileSystem, LEVEL_FILE, encodeFormatFile(NEXT_LEVEL))
+  await writeFileAndSync(fileSystem, '/data/key-ring', Buffer.from('a newer format'))
+  const message = `is at feature level ${NEXT_LEVEL}`
+  await expect(MemoryBroker.start(ENCRYPTED, { fileSystem })).rejects.toThrow(message)
+  const restore = fileSystemForRestore(new FakeIo(), fileSystem, '/data', { dataKeyFile: '/etc/key' })
+  await expect(restore).rejects.toThrow(message)
+})
+
+it("stores the cluster's feature level in a restored directory, before a broker has started there", async () => {
+  const broker = await MemoryBroker.start({})
+  const backups = new MemoryBackups()
+  await backups.takeFrom(broker).finally(() => broker.stop())
+  // The restore reads the metadata as the next release would after a finalization.
+  const { apply } = MetadataState.prototype
+  const spy = vi.spyOn(MetadataState.prototype, 'apply').mockImplementation(function (
+    this: MetadataState,
+    event,
+  ) {
+    const levels = [[RELEASE_FEATURE, NEXT_LEVEL] as const]
+    return apply.call(this, event.kind === 'features-finalized' ? { ...event, levels } : event)
+  })
+  const disk = await backups.restore().finally(() => spy.mockRestore())
   await expectRejected(disk.crash(), new RegExp(`is at feature level ${NEXT_LEVEL}, .*No data was changed`))
 })
 
