@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
 import { pack } from 'msgpackr'
 import { VERSION } from '../../src/base/version.ts'
+import { OUTBOX_SCHEMA } from '../../src/cli/outbox/outbox-schema.ts'
 import { problemsOf } from './data-set/check-data-set.ts'
 import { writeDataSet } from './data-set/write-data-set.ts'
 import { currentOpenApi } from './interfaces/openapi-changes.ts'
@@ -26,4 +27,5 @@ const withoutProse = (key: string, value: unknown) =>
 writeReleaseFile(version, 'data-set.msgpack.br', pack(dataSet))
 writeReleaseFile(version, 'openapi.json.br', JSON.stringify(currentOpenApi(), withoutProse))
 writeReleaseFile(version, 'names.txt', `${(await publicNames()).join('\n')}\n`)
+writeReleaseFile(version, 'outbox.sql.br', OUTBOX_SCHEMA)
 console.log(`recorded test/compatibility/releases/${version}`)

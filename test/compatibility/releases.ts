@@ -6,7 +6,7 @@ import { packageRoot } from '../support/runtime/package-root.ts'
 const DIRECTORY = join(packageRoot, 'test/compatibility/releases')
 
 /** The files that each release has. Those that end in `.br` are compressed with Brotli. */
-type ReleaseFile = 'data-set.msgpack.br' | 'openapi.json.br' | 'names.txt'
+type ReleaseFile = 'data-set.msgpack.br' | 'openapi.json.br' | 'names.txt' | 'outbox.sql.br'
 
 /** Returns the versions whose data and interfaces are recorded, oldest first. */
 export function recordedVersions(): string[] {

@@ -11,6 +11,7 @@ import { OutboxTable } from '../../src/cli/outbox/outbox-table.ts'
 import { ROW_ID } from '../../src/cli/outbox/relay-queries.ts'
 import { resolveOffsets } from '../../src/kafka-client/consume/offset-lookup.ts'
 import { ROW_BODY_BYTES_MAX } from '../../src/model/formats/outbox-rows.ts'
+import { readReleaseFile, recordedVersions } from '../compatibility/releases.ts'
 import { numberedRow, ROW_KINDS, type Row, TARGET } from '../support/checkers/outbox-effects.ts'
 import { openCluster } from '../support/clients/connect-kafka-client.ts'
 import { findPgBouncer, findPostgres } from '../support/clients/external-clients.ts'
@@ -405,6 +406,26 @@ test('has one definition for all search paths, which inherits no grants and bloc
     { schemaname: 'millrace' },
   ])
 })
+
+test.for(recordedVersions())(
+  'relays from the tables of release %s, also while they gain the columns of later releases',
+  async (version, context) => {
+    const recorded = readReleaseFile(version, 'outbox.sql.br').toString()
+    const { broker, sql, startRelay, insert, expectRows } = await setUp(context, {}, recorded)
+    const addedColumns = ['outbox', 'outbox_state']
+      .map((table) => `ALTER TABLE millrace.${table} ADD added integer NOT NULL DEFAULT 0`)
+      .join(';')
+    startRelay()
+    await insert(eachKind(0))
+    await expectRows()
+    for (const [index, change] of [OUTBOX_SCHEMA, addedColumns].entries()) {
+      await sql(change)
+      await insert([job(4 + index)])
+      await expectRows()
+    }
+    await broker.expectEffects({ jobs: [0, 4, 5], records: [1, 2], counters: [3] })
+  },
+)
 
 test("runs no hostile function from the relay's search path", async (context) => {
   const { database, sql, connect, startRelay, insert, expectRows } = await setUp(context)
