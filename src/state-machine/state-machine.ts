@@ -15,7 +15,10 @@ export interface DecisionContext {
   readonly wallMs: number
   /** How far `wallMs` is ahead of `calendarMsOf`. Default: 0. */
   readonly leadMs?: number
-  /** The time against which stored state is expired: see `expiryMs` in environment.ts. Default: `wallMs`. */
+  /**
+   * The time for deleting stored state by age. It can lag behind `wallMs` or be 0, so use `wallMs` for a deadline that
+   * must hold. See `expiryMs` in environment.ts. Default: `wallMs`.
+   */
   expiryMs?(): number
   /** Monotonic time in ms. Use it for deadlines that exist only in memory. */
   readonly monotonicMs: number

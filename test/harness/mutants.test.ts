@@ -49,7 +49,10 @@ describe.each(Object.entries(MUTANTS_BY_LIST))('%s mutants', (_list, mutants) =>
     const mutated = new Map<string, string>()
     for (const { file, find, replace } of edits) {
       const parts = (mutated.get(file) ?? readFileSync(builtFile(file), 'utf8')).split(find)
-      expect(parts.length, `${file} does not contain ${find}`).toBeGreaterThan(1)
+      expect(
+        parts.length,
+        `${file} lacks this text; search test/ for it, and update the mutant: ${find}`,
+      ).toBeGreaterThan(1)
       mutated.set(file, parts.join(replace))
     }
   })

@@ -78,7 +78,10 @@ export interface JobReport extends AttemptError, AttemptProgress {
   readonly isCancelled?: boolean | undefined
   /** How long a job stays delayed after `release`. Default: 0. */
   readonly delayMs?: number | undefined
-  /** For `release`: the handler has not started or has snoozed, so even an at-most-once job may start again. */
+  /**
+   * For `release`: the handler has not started, or has snoozed and set `delayMs`. Even an at-most-once job may then
+   * start again.
+   */
   readonly isSafeToRepeat?: boolean | undefined
   /** For `renew`: makes the job at-most-once from now on. */
   readonly isAtMostOnce?: boolean | undefined

@@ -28,7 +28,7 @@ import { SortedRows } from './sorted-rows.ts'
 import { type TextEntry, TextTable } from './text-table.ts'
 
 /** The memory of a job's row and its entry in the order index, including the unused space in their blocks. */
-export const JOB_BYTES = 96
+export const JOB_BYTES = ROW_BYTES + 23
 /** The additional memory of a job with a deduplication ID. */
 export const HASH_BYTES = 13
 /** The memory of one entry in a map of counts. */

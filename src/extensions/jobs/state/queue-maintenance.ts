@@ -48,7 +48,8 @@ interface QueueTimers {
 
 /**
  * Does the background work of job queues in bounded steps: delays, dependencies, retention, dead letters, and
- * recovery from a failover or a clock step. Jobs need no timers of their own, because each stage is sorted by time.
+ * recovery from a failover or a clock step. Jobs need no timers of their own, because the stages that end at a
+ * time are sorted by it. Waiting jobs are not: they are sorted by group, name and priority first.
  */
 export class QueueMaintenance {
   readonly #queues: QueueStore

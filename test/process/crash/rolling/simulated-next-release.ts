@@ -1,4 +1,5 @@
 import { RELEASE_LEVEL_MAX } from '../../../../src/base/format-version.ts'
+import { ROW_BYTES } from '../../../../src/extensions/jobs/state/job-row.ts'
 import { edit, type Mutant } from '../../../harness/mutant.ts'
 import { buildMutantBroker } from '../build-mutant.ts'
 
@@ -16,16 +17,16 @@ const MANIFEST_GATE = `const addedField = backup.featureLevel >= ${NEXT_LEVEL} ?
 
 /** Appends two bytes to a job's row. The HTTP API returns them as `added_field`. */
 const JOB_ROW_EDITS = [
-  edit(`${JOBS}/state/job-row.js`, 'const ROW_BYTES = 73;', 'const ROW_BYTES = 75;'),
+  edit(`${JOBS}/state/job-row.js`, `const ROW_BYTES = ${ROW_BYTES};`, `const ROW_BYTES = ${ROW_BYTES + 2};`),
   edit(
     `${JOBS}/state/job-row.js`,
     'tag: read24(rows, at + AT.tag),',
-    'tag: read24(rows, at + AT.tag), addedField: rows.getUint16(at + 73),',
+    `tag: read24(rows, at + AT.tag), addedField: rows.getUint16(at + ${ROW_BYTES}),`,
   ),
   edit(
     `${JOBS}/state/job-row.js`,
     'at += ROW_BYTES;',
-    'rows.setUint16(at + 73, job.addedField); at += ROW_BYTES;',
+    `rows.setUint16(at + ${ROW_BYTES}, job.addedField); at += ROW_BYTES;`,
   ),
   edit(`${JOBS}/state/job-enqueue.js`, '{ wallMs, random }', '{ wallMs, random, featureLevel }'),
   edit(`${JOBS}/state/job-enqueue.js`, 'isIsolated: false,', `isIsolated: false, ${JOB_GATE}`),
