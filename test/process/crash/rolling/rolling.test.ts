@@ -23,4 +23,5 @@ it('loses and duplicates no records during a rolling restart', async () => {
   expect(consumed).toBeGreaterThanOrEqual(acknowledged)
 })
 
-harnessTests('crash --workload releases')
+// The probes of the formats run in any case. `npm run test:long` also puts every service under load.
+harnessTests('crash --workload releases --services locks')
