@@ -2,6 +2,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
 import { jsonOf, runCli } from '../../../test/support/clients/run-cli.ts'
 import { describeFeatureState } from '../../kafka-client/admin/feature-admin.ts'
+import { describeUpgrade } from './features-command.ts'
 
 let broker: MemoryBroker
 beforeAll(async () => {
@@ -34,7 +35,10 @@ it('turns automatic finalization off with --hold and on with --no-hold', async (
   ])
   expect(await isAutomatic()).toMatch(/false/)
   expect((await cli('cluster features --hold --json')).notes).toEqual([])
-  expect((await cli('cluster features --upgrade')).notes.join()).toContain('turn it back on with --no-hold')
+  expect((await cli('cluster features')).notes.join()).toContain('turn it back on with --no-hold')
+  expect((await cli('cluster features --upgrade')).notes).toEqual([
+    'nothing was finalized: the brokers have no higher feature level in common',
+  ])
   await cli('cluster features --no-hold')
   expect((await cli('cluster features')).notes).toEqual([])
   expect(await isAutomatic()).toMatch(/true/)
@@ -55,4 +59,11 @@ it('explains why a feature level is not finalized', () => {
   expect(describeFeatureState({ ...feature, supportedLevel: 2, brokers: brokers.slice(0, 1) })).toMatch(
     /you can roll back/,
   )
+})
+
+it('reports only the levels that an upgrade raised', () => {
+  const at = (feature: string, level: number) => ({ feature, level, supportedLevel: 2, brokers: [] })
+  const before = [at('millrace.version', 1), at('share.version', 2)]
+  const after = [at('millrace.version', 2), at('share.version', 2)]
+  expect(describeUpgrade(before, after)).toBe('finalized millrace.version at level 2')
 })

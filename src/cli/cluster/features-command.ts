@@ -3,6 +3,7 @@ import { alterConfigs, describeConfigs } from '../../kafka-client/admin/config-a
 import {
   describeFeatureState,
   describeFeatures,
+  type FeatureDescription,
   finalizeFeatures,
 } from '../../kafka-client/admin/feature-admin.ts'
 import type { CliCommand } from '../common/command-runner.ts'
@@ -41,7 +42,12 @@ async function clusterFeatures(
     )
   }
   const { brokers } = await describeBrokers(cluster)
-  const features = await (upgrade ? finalizeFeatures : describeFeatures)(cluster, brokers)
+  const before = await describeFeatures(cluster, brokers)
+  const features = upgrade ? await finalizeFeatures(cluster, brokers) : before
+  if (upgrade) output.info(describeUpgrade(before, features))
+  for (const { brokerId } of brokers)
+    if (features.some((feature) => feature.brokers.every(({ broker }) => broker !== brokerId)))
+      io.log(`broker ${brokerId} did not respond, so the levels that it supports are unknown`)
   if (json) {
     for (const { feature: name, ...levels } of features) await output.json(toSnakeCase({ name, ...levels }))
     return
@@ -54,10 +60,22 @@ async function clusterFeatures(
     ]),
   )
   const [automatic] = await describeConfigs(cluster, { kind: 'broker', name: '' }, [AUTO_ACTIVATION_CONFIG])
-  if (hold === undefined && automatic?.value === 'false')
+  if (hold === undefined && !upgrade && automatic?.value === 'false')
     io.log(
       "automatic finalization is off: finalize new feature levels with 'millrace cluster features --upgrade', or turn it back on with --no-hold",
     )
+}
+
+/** Reports which levels `--upgrade` raised, so that an upgrade that changed nothing does not look successful. */
+export function describeUpgrade(
+  before: readonly FeatureDescription[],
+  after: readonly FeatureDescription[],
+): string {
+  const previousLevels = new Map(before.map(({ feature, level }) => [feature, level]))
+  const raised = after.filter(({ feature, level }) => level > (previousLevels.get(feature) ?? 0))
+  return raised.length === 0
+    ? 'nothing was finalized: the brokers have no higher feature level in common'
+    : `finalized ${raised.map(({ feature, level }) => `${feature} at level ${level}`).join(', ')}`
 }
 
 /** Registers the `cluster features` command. */

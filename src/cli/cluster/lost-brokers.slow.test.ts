@@ -33,6 +33,14 @@ it('cluster health reports a partition that lost its quorum as leaderless', asyn
   await waitForUnhealthy(/^broker 3 is down\n {2}Restart it.*'millrace broker unregister 3'\.$/m)
 })
 
+it('cluster features names a broker that did not respond', async () => {
+  await loseReplica()
+  await waitForUnhealthy(/^broker 3 is down$/m)
+  expect((await cli('cluster features --json')).notes).toEqual([
+    'broker 3 did not respond, so the levels that it supports are unknown',
+  ])
+})
+
 it('produce succeeds while another partition of the topic has no leader', async () => {
   await loseReplica()
   await waitForUnhealthy(/^partitions without a leader: t \[0\]$/m)
