@@ -150,6 +150,7 @@ const COMMAND_SCHEMAS: { readonly [Kind in MetadataCommand['kind']]: PeerSchema<
     peerAddress: nullOr(objectOf<PeerAddress>(ADDRESS_FIELDS)),
     isJoining: optional(booleanValue),
     features: isFeatureRangeList,
+    storedLevel: optional(integerInRange(1)),
     isDiskLow: optional(booleanValue),
     seedOption: optional(oneOf(...SEED_OPTIONS)),
     startCount: optional(integerInRange(0)),

@@ -66,6 +66,30 @@ describe('a feature level', () => {
     })
   })
 
+  it("is restored from a broker's data directory, if the metadata log has lost the finalization", () => {
+    const cluster = clusterBeforeUpgrade()
+    cluster.register(1, { storedLevel: 1 })
+    expect(releaseLevelOf(cluster.state)).toBe(1)
+    expect(cluster.register(2, { storedLevel: 3 })).toMatchObject({
+      errorCode: ERROR_CODES.INVALID_REGISTRATION,
+      message: expect.stringMatching(/at feature level 3, .*upgrade the other brokers first/),
+    })
+    cluster.register(2, { storedLevel: 2 })
+    expect(cluster.events.slice(-2)).toMatchObject([
+      { kind: 'features-finalized', epoch: 2 },
+      { kind: 'broker-registered' },
+    ])
+    cluster.register(1, { storedLevel: 1 })
+    expect(releaseLevelOf(cluster.state)).toBe(2)
+  })
+
+  it("starts at the data directory's level, if the whole metadata log was lost", () => {
+    supportNextLevel()
+    const cluster = new MetadataCluster()
+    cluster.register(1, { storedLevel: 2 })
+    expect(releaseLevelOf(cluster.state)).toBe(2)
+  })
+
   it('is rejected if it is unsupported or a downgrade', () => {
     const cluster = MetadataCluster.of([null])
     for (const [level, name] of [

@@ -164,6 +164,8 @@ export type MetadataCommand =
       readonly isJoining?: boolean | undefined
       /** The feature levels that the broker supports. */
       readonly features: readonly FeatureRange[]
+      /** The level of `millrace.version` in the broker's data directory, if that directory holds any replicas. */
+      readonly storedLevel?: number | undefined
       readonly isDiskLow?: boolean | undefined
       readonly seedOption?: SeedOption | undefined
       /** The start count that this process has stored in its data directory, if it has stored one. */

@@ -93,6 +93,8 @@ interface MetadataNodeOptions {
   readonly directoryId: Uuid
   /** Whether that directory's file system is case-insensitive. Default: false. */
   readonly ignoresCase?: boolean
+  /** That directory's level of `millrace.version` at startup. Undefined if it holds no replicas. */
+  readonly storedLevel?: number | undefined
   /** The ID of this process in inter-broker handshakes. Default: a random ID. */
   readonly incarnation?: Uuid | undefined
   /** Returns the Raft term of the metadata log. Default: 0. */
@@ -329,7 +331,7 @@ export class MetadataNode {
     peerAddress,
     startCount,
   }: BrokerAddresses): CommandOf<'register-broker'> {
-    const { options, directoryId } = this.#context
+    const { options, directoryId, storedLevel } = this.#context
     return {
       kind: 'register-broker',
       brokerId: options.nodeId,
@@ -342,6 +344,7 @@ export class MetadataNode {
       httpUrl,
       peerAddress,
       features: SUPPORTED_FEATURE_RANGES,
+      storedLevel,
       isDiskLow: this.#isDiskLow,
       seedOption: options.seedOption,
       startCount,

@@ -1,4 +1,5 @@
 import { rethrowAssertion } from '../../base/assert.ts'
+import type { Timer } from '../../base/environment.ts'
 import { errorFields, type Logger } from '../../base/logger.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { batchBytes } from '../../protocol/record-batch.ts'
@@ -35,6 +36,8 @@ import type { BrokerComponents, ResolvedSettings } from './broker-components.ts'
  * snapshot.
  */
 const SEGMENT_BYTES = 64 * 1024
+
+const LEVEL_RETRY_MS = 10_000
 
 const LOG_CONFIG = {
   requiresKeys: false,
@@ -82,7 +85,9 @@ export async function openMetadata(
     member && new PeerControllerClient(member.peers, environment, partition.replica.consensus)
   const incarnation = member?.peers.context.identity.incarnation
   const getTerm = () => partition.replica.leaderEpoch
-  const local = { clusterId, directoryId, ignoresCase, incarnation, getTerm }
+  const hasReplicas = [...directory.logs.values()].some((log) => log !== partition.log && wasRegistered(log))
+  const storedLevel = hasReplicas ? directory.featureLevel : undefined
+  const local = { clusterId, directoryId, ignoresCase, storedLevel, incarnation, getTerm }
   const metadata = new MetadataNode({ ...settings, ...local, controllerClient })
   // If the disk fails while startup is waiting for other brokers, stop waiting and fail.
   directory.health.onFailure(() => metadata.close())
@@ -125,23 +130,35 @@ export async function openMetadata(
     delayMs: dynamicOption('features.auto.activation.delay.ms', options, metadata),
   })
   metadata.onClose(() => reconciler.close())
-  await followFeatureLevel(metadata, directory, logger)
+  await followFeatureLevel(metadata, directory, settings)
   return metadata
 }
 
 /** Stores the cluster's feature level in the data directory, now and whenever a new level is finalized. */
-function followFeatureLevel(metadata: MetadataNode, directory: DataDirectory, logger: Logger): Promise<void> {
-  // After a failure, the directory keeps its older formats. That is safe, and the next start tries again.
-  const store = () =>
+export function followFeatureLevel(
+  metadata: MetadataNode,
+  directory: Pick<DataDirectory, 'raiseFeatureLevel'>,
+  { environment, logger }: Pick<ResolvedSettings, 'environment' | 'logger'>,
+): Promise<void> {
+  let retry: Timer | undefined
+  let isClosed = false
+  // Until the write succeeds, the directory keeps its older formats.
+  const store = (): Promise<void> =>
     directory.raiseFeatureLevel(releaseLevelOf(metadata.image)).catch((error: unknown) => {
       rethrowAssertion(error)
-      logger.warn('failed to store the feature level in the data directory', errorFields(error))
+      if (isClosed) return
+      logger.warn('failed to store the feature level in the data directory; retrying', errorFields(error))
+      retry?.cancel()
+      retry = environment.setTimer(LEVEL_RETRY_MS, store)
     })
-  metadata.onClose(
-    metadata.subscribe(({ kind }) => {
-      if (kind === 'features-finalized') void store()
-    }),
-  )
+  const unsubscribe = metadata.subscribe(({ kind }) => {
+    if (kind === 'features-finalized') void store()
+  })
+  metadata.onClose(() => {
+    isClosed = true
+    unsubscribe()
+    retry?.cancel()
+  })
   return store()
 }
 

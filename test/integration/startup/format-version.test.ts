@@ -7,12 +7,15 @@ import { RELEASE_FEATURE } from '../../../src/broker/metadata/features.ts'
 import { MetadataState } from '../../../src/broker/metadata/metadata-image.ts'
 import { fileSystemForRestore } from '../../../src/cli/common/data-key.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
+import { DataDirectory } from '../../../src/storage/directory/data-directory.ts'
 import { encodeFormatFile } from '../../../src/storage/directory/directory-format.ts'
 import { writeFileAndSync } from '../../../src/storage/files/file-system.ts'
-import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { listObjects } from '../../../src/storage/objects/object-store.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
+import { runCli } from '../../support/clients/run-cli.ts'
 import { FakeIo } from '../../support/fakes/fake-cli-io.ts'
+import { supportNextLevel } from '../../support/fakes/next-release.ts'
 import { ENCRYPTED, OLD, withKeys } from '../../support/fixtures/encryption.ts'
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
 import { openDirectory } from '../../support/fixtures/storage.ts'
@@ -145,6 +148,20 @@ it("stores the cluster's feature level in a restored directory, before a broker 
   })
   const disk = await backups.restore().finally(() => spy.mockRestore())
   await expectRejected(disk.crash(), new RegExp(`is at feature level ${NEXT_LEVEL}, .*No data was changed`))
+})
+
+it("raises the cluster's feature level to that of a directory with replicas", async () => {
+  const fileSystem = await stoppedBrokerDisk()
+  supportNextLevel()
+  const spy = vi.spyOn(DataDirectory.prototype, 'featureLevel', 'get').mockReturnValue(NEXT_LEVEL)
+  onTestFinished(() => spy.mockRestore())
+  async function levelAfterStart(fileSystem: MemoryFileSystem): Promise<number> {
+    const broker = await MemoryBroker.start({}, { fileSystem })
+    const { lines } = await runCli(broker.port, 'cluster features').finally(() => broker.stop())
+    return Number(lines.find((line) => line.startsWith(RELEASE_FEATURE))!.split(/ +/)[1])
+  }
+  expect(await levelAfterStart(fileSystem)).toBe(NEXT_LEVEL)
+  expect(await levelAfterStart(new MemoryFileSystem())).toBe(RELEASE_LEVEL_MAX)
 })
 
 it('does not back up a cluster at a newer feature level', async () => {

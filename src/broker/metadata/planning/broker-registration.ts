@@ -1,6 +1,11 @@
 import { RELEASE_LEVEL_MAX } from '../../../base/format-version.ts'
 import type { BrokerImage } from '../broker-image.ts'
-import { RELEASE_FEATURE, validateFeatureRanges } from '../features.ts'
+import {
+  RELEASE_FEATURE,
+  releaseLevelOf,
+  SUPPORTED_FEATURE_RANGES,
+  validateFeatureRanges,
+} from '../features.ts'
 import { type CommandOf, type ItemRejection, reject } from '../metadata-command.ts'
 import type { MetadataEvent } from '../metadata-event.ts'
 import type { MetadataState } from '../metadata-image.ts'
@@ -67,22 +72,32 @@ export function planRegistration(
     seedOption: command.seedOption,
     ...directoryHistoryOf(command, existing),
   }
-  const bootstrapEvents = isBootstrapped(state) ? [] : [INITIAL_FEATURES_EVENT]
+  const levelEvents = planReleaseLevel(command, state)
+  if ('errorCode' in levelEvents) return levelEvents
   return {
     broker,
-    events: [
-      ...bootstrapEvents,
-      ...planServicePartitions(command, state),
-      { kind: 'broker-registered', broker },
-    ],
+    events: [...levelEvents, ...planServicePartitions(command, state), { kind: 'broker-registered', broker }],
   }
 }
 
-/** The event that finalizes the feature levels of a new cluster. */
-const INITIAL_FEATURES_EVENT: MetadataEvent = {
-  kind: 'features-finalized',
-  epoch: 1,
-  levels: [[RELEASE_FEATURE, RELEASE_LEVEL_MAX]],
+/**
+ * Finalizes the highest level in a new cluster. A repair or an unsafe recovery can remove a finalization from the
+ * metadata log while the data of that level remains. The level is then restored from the broker's data directory,
+ * before the broker opens its partitions.
+ */
+function planReleaseLevel(
+  { storedLevel }: CommandOf<'register-broker'>,
+  state: MetadataState,
+): readonly MetadataEvent[] | ItemRejection {
+  if (isBootstrapped(state) && (storedLevel ?? 1) <= releaseLevelOf(state)) return []
+  const level = storedLevel ?? RELEASE_LEVEL_MAX
+  const levels = new Map(state.levels).set(RELEASE_FEATURE, level)
+  if (validateFeatureRanges(levels, SUPPORTED_FEATURE_RANGES) !== null)
+    return reject(
+      'INVALID_REGISTRATION',
+      `The data directory is at feature level ${level}, which the controller's release does not support: upgrade the other brokers first`,
+    )
+  return [{ kind: 'features-finalized', epoch: state.levelsEpoch + 1, levels: [...levels] }]
 }
 
 /** Whether a broker was ever registered. */
