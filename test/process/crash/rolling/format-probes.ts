@@ -106,18 +106,31 @@ export class FormatProbes {
     await this.#backup(next, ['verify', this.#repository])
   }
 
-  /** Runs `millrace backup`. It must succeed, or fail with `expectedError` if that is given. */
-  async #backup(release: string, args: readonly string[], expectedError?: string): Promise<void> {
+  /**
+   * Adds replicas to a partition, which finishes only if the controller accepts the leaders' reports. The load
+   * does not need these reports, because every broker has a replica of its partitions.
+   */
+  async movePartition(release: string): Promise<void> {
+    await this.#run(release, ['topic', 'create', 'moved', '--partitions', '1', '--replication-factor', '1'])
+    await this.#run(release, ['partition', 'move', 'moved:0', '--to', '1,2,3', '--wait', '2m'])
+  }
+
+  #backup(release: string, args: readonly string[], expectedError?: string): Promise<void> {
+    return this.#run(release, ['backup', ...args], expectedError)
+  }
+
+  /** Runs a `millrace` command. It must succeed, or fail with `expectedError` if that is given. */
+  async #run(release: string, args: readonly string[], expectedError?: string): Promise<void> {
     const { bootstrap, url, old } = this.#options
     this.#apiKey ??= (await this.#request<{ key: string }>('POST', 'api-keys', {})).key
     const environment = { MILLRACE_BOOTSTRAP: bootstrap, MILLRACE_URL: url, MILLRACE_API_KEY: this.#apiKey }
-    const { code, stdout, stderr } = await runUnchecked(process.execPath, [release, 'backup', ...args], {
+    const { code, stdout, stderr } = await runUnchecked(process.execPath, [release, ...args], {
       environment,
       timeoutMs: COMMAND_MS_MAX,
     })
     if (expectedError === undefined ? code === 0 : code !== 0 && stderr.includes(expectedError)) return
     const name = release === old ? 'old' : 'next'
-    throw new Error(`'backup ${args[0]}' of the ${name} release exited with ${code}: ${stderr}${stdout}`)
+    throw new Error(`'${args[0]} ${args[1]}' of the ${name} release exited with ${code}: ${stderr}${stdout}`)
   }
 
   async #request<Body>(method: string, path: string, body?: object): Promise<Body> {

@@ -90,6 +90,7 @@ export function runRollingUpgrade(plan: RollingPlan, next: string): Promise<Roll
     await rollTo(next, 'upgrade')
     await rollTo(old, 'rollback')
     await rollTo(next, 'second upgrade')
+    await probes.movePartition(next)
     await run.finalise(NEXT_LEVEL)
     probes.isFinalised = true
     await probe()
