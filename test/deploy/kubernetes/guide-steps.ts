@@ -166,22 +166,26 @@ async function awaitBackup(name: string): Promise<void> {
   await eventually('two more backups', async () => (await count()) >= before + 2, true)
 }
 
+/** Returns commands that delete a release and wait for its pods. Helm 4's `--wait` can fail while they terminate. */
+function uninstall(release: string): string {
+  return `helm uninstall ${release} --cascade foreground
+    kubectl wait --for=delete statefulset,deployment -l app.kubernetes.io/instance=${release} --timeout=5m`
+}
+
 /** Replaces the release `millrace` with the release `restored`. */
 export async function restore(): Promise<void> {
   await awaitBackup('millrace')
   await shell(withoutS3(guide('Back up the cluster')('backup verify')))
   writeValues('restore.yaml', documentedValues('restore.yaml'))
   await shell(`helm get values millrace -o yaml > values.yaml
-    helm uninstall millrace --cascade foreground --wait
+    ${uninstall('millrace')}
     ${withoutS3(guide('Restore a backup').blocks[0]!)}`)
   assert.equal(await exec('restored-millrace-0', 'millrace consume orders --exit-at-end | wc -l'), '60')
   await awaitBackup('restored-millrace')
 }
 
 export async function deleteClusters(): Promise<void> {
-  await shell(
-    `helm uninstall restored --cascade foreground --wait; ${guide('Delete the cluster')('delete pvc')}`,
-  )
+  await shell(`${uninstall('restored')}; ${guide('Delete the cluster')('delete pvc')}`)
   assert.doesNotMatch(
     await shell('kubectl get pvc,secret -o name'),
     /\/(data-millrace|millrace-auth|millrace-tls)/,
