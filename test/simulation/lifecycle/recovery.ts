@@ -176,9 +176,12 @@ function expectedRecords(site: Site, backups: Backups, { backup, topic }: Base, 
         offset! >= endOf(partition) &&
         offset! < end,
     )
-    for (const record of continuation.sort((a, b) => a.offset! - b.offset!)) {
-      // "Choose the time", step 2: the first later timestamp ends the partition. That can be a transaction's marker.
-      if (record.timestampMs > untilMs || (record.isTransactional && Number.isFinite(untilMs))) break
+    for (const [position, record] of continuation.sort((a, b) => a.offset! - b.offset!).entries()) {
+      // "Choose the time", step 2: the first later timestamp ends the partition. That can be a transaction's marker,
+      // or the tombstone that an erasure appends to a compacted topic. Both have the broker's time.
+      const mayFollowTombstone = later?.wasCompacted === true && record.offset! > endOf(partition) + position
+      const hasBrokerTime = record.isTransactional || mayFollowTombstone
+      if (record.timestampMs > untilMs || (hasBrokerTime && Number.isFinite(untilMs))) break
       // "Choose the time", step 3: a transaction needs its marker, which the sources can lack.
       if (available.has(record.value) && !record.isTransactional && !model.erasable.has(record.value))
         records.push(record)

@@ -21,3 +21,5 @@ harnessTests(`lifecycle --all-pairs --runs ${sized(10, 100)}`)
 harnessTests(`lifecycle --links --all-pairs --runs ${sized(5, 100)}`)
 // A recovery from a tiered mirror whose backup follows `--copy-again` at once.
 harnessTests('lifecycle --links --seed 910085 --runs 1')
+// An erasure's tombstone ends a recovery before the records of a producer whose clock is behind.
+harnessTests('lifecycle --seed 755 --runs 1')
