@@ -1,5 +1,7 @@
 import { integer, type Option } from './options.ts'
 
+const PROGRESS_INTERVAL_MS = 60_000
+
 export const seedOptions = (runs: number) => ({
   seed: integer('the first seed', 1),
   runs: integer('the number of seeds to run', runs),
@@ -19,13 +21,15 @@ export function reportFinding(error: unknown, where: string): false {
 
 /**
  * Runs consecutive seeds, and resolves to whether all passed. `run` throws on a violation. It may return an
- * object of counters, which are summed for the summary.
+ * object of counters, which are summed for the summary. Prints its progress about once a minute, so that an
+ * interrupted run can be continued with `--seed`.
  */
 export async function runSeeds(
   options: { readonly seed: number; readonly runs: number; readonly continuesOnFailure?: boolean },
   run: (seed: number) => unknown,
 ): Promise<boolean> {
   const startedMs = performance.now()
+  let reportedMs = startedMs
   const totals = new Map<string, number>()
   let failures = 0
   let seed = options.seed
@@ -41,7 +45,10 @@ export async function runSeeds(
       console.log(`to reproduce, add to the same command: --seed ${seed} --runs 1`)
       if (!options.continuesOnFailure) return false
     }
-    if (done % 1_000 === 0) console.log(`${done} runs`)
+    if (performance.now() - reportedMs >= PROGRESS_INTERVAL_MS) {
+      reportedMs = performance.now()
+      console.log(`${done} of ${options.runs} runs, up to seed ${seed}`)
+    }
   }
   const seconds = ((performance.now() - startedMs) / 1_000).toFixed(1)
   const counts = [...totals].map(([name, count]) => `${count} ${name}, `).join('')
