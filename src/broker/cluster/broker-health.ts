@@ -3,7 +3,12 @@ import { isSameSet, sumBy } from '../../base/collections.ts'
 import { calendarMs } from '../../base/environment.ts'
 import { anyValue, printablePeerMessage } from '../../base/peer-schemas.ts'
 import { type BackupStatus, mainBackup } from '../../model/broker/backup-status.ts'
-import type { HealthProblem, HealthReport, HealthWarning } from '../../model/broker/health-report.ts'
+import type {
+  HealthProblem,
+  HealthReport,
+  HealthVisibility,
+  HealthWarning,
+} from '../../model/broker/health-report.ts'
 import { onePerHost } from '../../model/broker/host.ts'
 import { type OutboxJson, outboxJson } from '../../model/broker/outbox-health.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
@@ -22,7 +27,13 @@ import type { ClusterContext } from './cluster-context.ts'
 import type { ClusterMember } from './cluster-member.ts'
 import { type ConfigComparison, serveConfigComparison } from './config-comparison.ts'
 import { HangingTransactions, type TransactionTracker } from './hanging-transactions.ts'
-import { brokerWarnings, clusterWarnings, configWarnings, listing } from './health-warnings.ts'
+import {
+  brokerWarnings,
+  clusterWarnings,
+  configWarnings,
+  listing,
+  resourceWarnings,
+} from './health-warnings.ts'
 import { type AddressClaimReceiver, describeAddressConflict } from './membership/peer-address-conflicts.ts'
 import { countUnreadyReplicas, isCorrupt, laggingReplicas, missingReplicas } from './replica-health.ts'
 
@@ -111,7 +122,7 @@ export class BrokerHealth {
   }
 
   /** Runs all health checks. Takes up to a second if a replica is behind or a broker does not respond. */
-  async report(isOutboxVisible: (id: string) => boolean): Promise<HealthReport> {
+  async report(isVisible: HealthVisibility): Promise<HealthReport> {
     const { registry, metadata, environment, claims, clock } = this.#dependencies
     const hanging = await this.#hanging.find()
     const [lagging, configs] = await Promise.all([
@@ -159,7 +170,10 @@ export class BrokerHealth {
     const report = {
       isController,
       problems,
-      brokerWarnings: this.#brokerWarnings(),
+      brokerWarnings: [
+        ...this.#brokerWarnings(),
+        ...(await resourceWarnings(environment, this.#dependencies.services.healthWarnings(), isVisible)),
+      ],
       clusterWarnings: isController
         ? [...configWarnings(configs), ...(await this.#clusterWarnings(backup))]
         : [],
@@ -168,7 +182,10 @@ export class BrokerHealth {
     }
     return {
       ...report,
-      outboxes: await this.#outboxes(isOutboxVisible, REPORT_BYTES_MAX - jsonBytes(report)),
+      outboxes: await this.#outboxes(
+        (id) => isVisible('transactional-id', id),
+        REPORT_BYTES_MAX - jsonBytes(report),
+      ),
     }
   }
 

@@ -1,7 +1,14 @@
 import { expect, it } from 'vitest'
+import { ManualEnvironment } from '../../base/environment.ts'
 import { BrokerOptions } from '../options/broker-options.ts'
 import { NO_DYNAMIC_CONFIGS } from '../options/resolved-option.ts'
-import { type BrokerFacts, brokerWarnings, type ClusterFacts, clusterWarnings } from './health-warnings.ts'
+import {
+  type BrokerFacts,
+  brokerWarnings,
+  type ClusterFacts,
+  clusterWarnings,
+  resourceWarnings,
+} from './health-warnings.ts'
 
 const DAY_MS = 86_400_000
 const PRODUCTION = {
@@ -61,4 +68,17 @@ it.each<[string[], Partial<ClusterFacts>]>([
 ])('a cluster gets the warnings %j (case %#)', (kinds, facts) => {
   const good = { ...set({}), ...brokersAt('a'), backup: BACKUP, thinTopics: [] }
   expect(clusterWarnings({ ...good, ...facts }).map(({ kind }) => kind)).toEqual(kinds)
+})
+
+it('merges the resources of one condition, and names only those that the client may describe', async () => {
+  const condition = (kind: string) =>
+    ({ kind, label: `${kind} queues`, nextStep: 'Act.', type: 'queue' }) as const
+  const found = [
+    ...[...'aXbcdefg'].flatMap((name) => [{ condition: condition('full'), name }, null]),
+    { condition: condition('stalled'), name: 'X' },
+  ]
+  expect(await resourceWarnings(new ManualEnvironment(), found, (_, name) => name !== 'X')).toEqual([
+    { kind: 'full', message: 'full queues: a, b, c, d, e, and 3 more', nextStep: 'Act.' },
+    { kind: 'stalled', message: 'stalled queues: 1 that you may not describe', nextStep: 'Act.' },
+  ])
 })

@@ -1,9 +1,16 @@
 /** The checks of `millrace cluster health` that only warn (ADR 138). An operator can remove the cause of each. */
 
+import { scanInBackground } from '../../base/background-scan.ts'
 import { groupBy } from '../../base/collections.ts'
+import type { Environment } from '../../base/environment.ts'
 import { printablePeerMessage } from '../../base/peer-schemas.ts'
 import { type BackupStatus, isBackupOld } from '../../model/broker/backup-status.ts'
-import type { HealthWarning } from '../../model/broker/health-report.ts'
+import type {
+  HealthVisibility,
+  HealthWarning,
+  ResourceCondition,
+  ResourceWarning,
+} from '../../model/broker/health-report.ts'
 import { countHosts } from '../../model/broker/host.ts'
 import type { BrokerImage } from '../metadata/broker-image.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
@@ -212,12 +219,33 @@ function describeDifference({ name, groups }: ConfigDifference): string {
   return `the brokers differ in ${name}: ${parts.join('; ')}`
 }
 
+/** Returns one warning for each condition of the services' resources. It counts the resources that the client cannot see. */
+export async function resourceWarnings(
+  environment: Environment,
+  found: Iterable<ResourceWarning | null>,
+  isVisible: HealthVisibility,
+): Promise<HealthWarning[]> {
+  const groups = new Map<string, { condition: ResourceCondition; names: string[]; count: number }>()
+  await scanInBackground(environment, found, (warning) => {
+    if (warning === null) return
+    const { condition, name } = warning
+    const group = groups.get(condition.kind) ?? { condition, names: [], count: 0 }
+    groups.set(condition.kind, group)
+    group.count++
+    if (group.names.length < LISTED_MAX && isVisible(condition.type, name)) group.names.push(name)
+  })
+  return Array.from(groups.values(), ({ condition: { kind, label, nextStep }, names, count }) => {
+    const list = names.length > 0 ? formatItems(names, count) : `${count} that you may not describe`
+    return { kind, message: `${label}: ${list}`, nextStep }
+  })
+}
+
 /** Returns a message that lists the first few items after `label`, or null if there are none. */
 export function listing(label: string, items: readonly (string | number)[]): string | null {
   return items.length === 0 ? null : `${label}: ${formatItems(items)}`
 }
 
-function formatItems(items: readonly (string | number)[]): string {
-  const more = items.length > LISTED_MAX ? `, and ${items.length - LISTED_MAX} more` : ''
-  return items.slice(0, LISTED_MAX).join(', ') + more
+function formatItems(items: readonly (string | number)[], count = items.length): string {
+  const listed = items.slice(0, LISTED_MAX)
+  return listed.join(', ') + (count > listed.length ? `, and ${count - listed.length} more` : '')
 }

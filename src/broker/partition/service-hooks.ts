@@ -1,5 +1,5 @@
 import type { LockTokenRange } from '../../model/broker/fencing-token.ts'
-import type { HealthProblem } from '../../model/broker/health-report.ts'
+import type { HealthProblem, ResourceWarning } from '../../model/broker/health-report.ts'
 import type { OutboxSnapshot } from '../../model/broker/outboxes.ts'
 import type { Partition } from './partition.ts'
 
@@ -18,6 +18,8 @@ export interface ServiceHooks {
   compactionLimit(partition: Partition): Promise<number> | null
   /** Returns the services' problems for `millrace cluster health`. */
   healthProblems(): readonly HealthProblem[]
+  /** Yields the warnings of the service partitions that this broker leads. Skip the nulls. */
+  healthWarnings(): Iterable<ResourceWarning | null>
   /**
    * Resolves to all outboxes if this broker leads the relay service and can read them promptly, or else to null.
    * Resolves to undefined if the cluster has never had an outbox.

@@ -7,7 +7,7 @@ import { withTimeout } from '../../base/timing.ts'
 import { SERVICES } from '../../extensions/services.ts'
 import { partitionOfKey } from '../../kafka-client/produce/partitioner.ts'
 import type { LockTokenRange } from '../../model/broker/fencing-token.ts'
-import type { HealthProblem } from '../../model/broker/health-report.ts'
+import type { HealthProblem, ResourceWarning } from '../../model/broker/health-report.ts'
 import type { Isolation } from '../../model/broker/isolation.ts'
 import type { OutboxQuery, OutboxSnapshot } from '../../model/broker/outboxes.ts'
 import type { Keyring } from '../../model/security/keyring.ts'
@@ -337,6 +337,10 @@ export class HostedServices implements ServiceHooks {
 
   healthProblems(): readonly HealthProblem[] {
     return [...this.#loadFailures.values(), ...this.#truncationMonitor.problems()]
+  }
+
+  *healthWarnings(): Iterable<ResourceWarning | null> {
+    for (const { status } of this.hosts.values()) yield* status.healthWarnings()
   }
 
   async localOutboxes(): Promise<readonly OutboxSnapshot[] | null | undefined> {

@@ -219,7 +219,7 @@ function createAdminPorts(
     logDirectory: createLogDirectory(settings, registry),
     describeQuorum: () => quorum.describe(),
     checkHealth: (caller) =>
-      components.health.report((id) => visibility.allows(caller, 'describe', 'transactional-id', id)),
+      components.health.report((type, name) => visibility.allows(caller, 'describe', type, name)),
     advertisedApis,
     logLevels: () => new Map([['root', 'INFO']]),
     validateCertificates: (configs, changedNames) =>

@@ -3,6 +3,7 @@
  * value of a read-only broker config that is returned only when it is requested by name.
  */
 
+import type { ResourceType } from '../security/access-control.ts'
 import type { BackupStatus } from './backup-status.ts'
 import type { OutboxJson } from './outbox-health.ts'
 
@@ -24,6 +25,23 @@ export interface HealthWarning extends HealthProblem {
   readonly nextStep: string
 }
 
+/** A condition of a service's resources that needs an operator. All resources that have it share one warning. */
+export interface ResourceCondition extends Omit<HealthWarning, 'message'> {
+  /** The text before the list of names, such as "queues that are almost full". */
+  readonly label: string
+  /** The ACL resource type. A client sees the names of only those resources that it may describe. */
+  readonly type: ResourceType
+}
+
+/** A queue, webhook or other resource that has a condition. */
+export interface ResourceWarning {
+  readonly condition: ResourceCondition
+  readonly name: string
+}
+
+/** Returns whether the client that requested a health report may describe a resource. */
+export type HealthVisibility = (type: ResourceType, name: string) => boolean
+
 /** The cluster health problems that one broker has detected. */
 export interface HealthReport {
   /**
@@ -32,7 +50,7 @@ export interface HealthReport {
    */
   readonly isController: boolean
   readonly problems: readonly HealthProblem[]
-  /** The warnings about this broker. */
+  /** The warnings about this broker, and about the resources of the service partitions that it leads. */
   readonly brokerWarnings: readonly HealthWarning[]
   /** The warnings about the whole cluster. Only the controller has any. */
   readonly clusterWarnings: readonly HealthWarning[]

@@ -1,5 +1,6 @@
 import type { LogFields } from '../../base/logger.ts'
 import { type Uuid, uuidToString } from '../../base/uuid.ts'
+import type { ResourceWarning } from '../../model/broker/health-report.ts'
 import type { Owner } from '../../model/security/owner.ts'
 import type { SourceConfig } from '../../model/service-topic-option.ts'
 import type { RecordHeader, StoredRecord } from '../../protocol/records.ts'
@@ -424,4 +425,9 @@ export interface StatusCapability {
    * and a metric. Iteration may span several event loop iterations.
    */
   statuses?(denials: DenialChecks, partition: number): Iterable<DefinitionStatus>
+  /**
+   * Lists the resources that `millrace cluster health` warns about. Iteration may span several event loop iterations.
+   * Yield null for a resource without a warning, to let other work run.
+   */
+  healthWarnings?(nowMs: number): Iterable<ResourceWarning | null>
 }

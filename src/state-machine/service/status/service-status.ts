@@ -1,3 +1,4 @@
+import type { ResourceWarning } from '../../../model/broker/health-report.ts'
 import type { ServicePartitions } from '../host/service-instance.ts'
 import type { MemoryUsage } from '../memory-budget.ts'
 import type { DefinitionStatus, ServiceAccess } from '../service-access.ts'
@@ -57,5 +58,11 @@ export class ServiceStatus {
   *statuses(): Iterable<DefinitionStatus> {
     for (const [partition, { machine }] of [...this.#host.entries()])
       yield* machine.status?.statuses?.(this.#options.access, partition) ?? []
+  }
+
+  /** Yields the warnings of the partitions that this broker leads. See `StatusCapability.healthWarnings`. */
+  *healthWarnings(): Iterable<ResourceWarning | null> {
+    for (const { machine } of [...this.#host.machines()])
+      yield* machine.status?.healthWarnings?.(this.#options.environment.wallMs()) ?? []
   }
 }
