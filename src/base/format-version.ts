@@ -8,7 +8,7 @@ export const FORMAT_VERSION = 13
  * The highest level of the feature `millrace.version` that this release supports. The finalized level decides which
  * formats may be written. A new cluster starts at this level.
  */
-export const RELEASE_LEVEL_MAX = 1
+export const RELEASE_LEVEL_MAX = 2
 
 /** Returns the error message for `subject`, such as "the backup", whose feature level is above `RELEASE_LEVEL_MAX`. */
 export function unsupportedLevelMessage(subject: string, level: number, advice: string): string {

@@ -70,7 +70,7 @@ describe('FeatureLevelReconciler', () => {
     }
   }
 
-  const isFinalized = () => releaseLevelOf(metadata.image) === 2
+  const isFinalized = () => releaseLevelOf(metadata.image) === 3
 
   it('finalizes a level after all brokers have run the new release for the configured delay', async () => {
     await advance(2 * DELAY_MS)
@@ -79,7 +79,7 @@ describe('FeatureLevelReconciler', () => {
     await advance(DELAY_MS - 10_000)
     expect(isFinalized()).toBe(false)
     expect(lines.join()).toMatch(
-      /roll back to the previous release until they are finalized.*millrace.version=2/,
+      /roll back to the previous release until they are finalized.*millrace.version=3/,
     )
     // A broker restart resets the delay.
     await registerSecond('another run')

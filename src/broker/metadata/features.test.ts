@@ -4,12 +4,16 @@ import {
   directoryOf,
   MetadataCluster,
 } from '../../../test/support/fixtures/metadata-state-machine-fixture.ts'
+import { RELEASE_LEVEL_MAX } from '../../base/format-version.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { releaseLevelOf, SUPPORTED_FEATURE_RANGES } from './features.ts'
 import { metadataEventCodec } from './metadata-codec.ts'
 import { ReleaseTooOldError } from './metadata-record-error.ts'
 
-/** Creates a controller that supports level 2, and three brokers that do not yet. */
+const LEVEL = RELEASE_LEVEL_MAX
+const NEXT = LEVEL + 1
+
+/** Creates a controller that supports the next level, and three brokers that do not yet. */
 function clusterBeforeUpgrade(): MetadataCluster {
   supportNextLevel()
   const cluster = new MetadataCluster()
@@ -24,25 +28,25 @@ describe('a feature level', () => {
   it('is finalized from the start in a new cluster', () => {
     const cluster = MetadataCluster.of([null])
     expect(cluster.events.map(({ kind }) => kind)).toEqual(['features-finalized', 'broker-registered'])
-    expect(releaseLevelOf(cluster.state)).toBe(1)
+    expect(releaseLevelOf(cluster.state)).toBe(LEVEL)
   })
 
   it('can be finalized only when all brokers support it, including fenced ones', () => {
     const cluster = clusterBeforeUpgrade()
-    expect(releaseLevelOf(cluster.state)).toBe(1)
+    expect(releaseLevelOf(cluster.state)).toBe(LEVEL)
     for (const id of [1, 2]) cluster.register(id)
     cluster.fence(3)
-    expect(finalize(cluster, 2)).toMatchObject({
+    expect(finalize(cluster, NEXT)).toMatchObject({
       errorCode: ERROR_CODES.INVALID_UPDATE_VERSION,
       message: expect.stringMatching(
-        /broker 3 last ran a release that supports this feature only up to level 1/,
+        `broker 3 last ran a release that supports this feature only up to level ${LEVEL}`,
       ),
     })
     cluster.register(3)
-    expect(finalize(cluster, 2, 'millrace.version', true).errorCode).toBe(0)
-    expect(releaseLevelOf(cluster.state)).toBe(1)
-    expect(finalize(cluster, 2).errorCode).toBe(0)
-    expect(releaseLevelOf(cluster.state)).toBe(2)
+    expect(finalize(cluster, NEXT, 'millrace.version', true).errorCode).toBe(0)
+    expect(releaseLevelOf(cluster.state)).toBe(LEVEL)
+    expect(finalize(cluster, NEXT).errorCode).toBe(0)
+    expect(releaseLevelOf(cluster.state)).toBe(NEXT)
     expect(cluster.events.at(-1)).toMatchObject({ kind: 'features-finalized', epoch: 2 })
   })
 
@@ -51,43 +55,43 @@ describe('a feature level', () => {
     for (const id of [1, 2, 3]) cluster.register(id)
     const older = { incarnation: directoryOf('old again'), features: THIS_RELEASE_RANGES }
     expect(cluster.register(3, older).errorCode).toBe(0)
-    expect(finalize(cluster, 2).errorCode).toBe(ERROR_CODES.INVALID_UPDATE_VERSION)
+    expect(finalize(cluster, NEXT).errorCode).toBe(ERROR_CODES.INVALID_UPDATE_VERSION)
     cluster.register(3)
-    expect(finalize(cluster, 2).errorCode).toBe(0)
+    expect(finalize(cluster, NEXT).errorCode).toBe(0)
     expect(cluster.register(3, older)).toMatchObject({
       errorCode: ERROR_CODES.UNSUPPORTED_VERSION,
       message: expect.stringMatching(
-        /millrace.version at level 2, but this release supports only levels 1 to 1: run/,
+        `millrace.version at level ${NEXT}, but this release supports only levels 1 to ${LEVEL}: run`,
       ),
     })
-    expect(finalize(cluster, 1)).toMatchObject({
+    expect(finalize(cluster, LEVEL)).toMatchObject({
       errorCode: ERROR_CODES.INVALID_UPDATE_VERSION,
-      message: expect.stringMatching(/finalized at level 2 and cannot be downgraded/),
+      message: expect.stringMatching(`finalized at level ${NEXT} and cannot be downgraded`),
     })
   })
 
   it("is restored from a broker's data directory, if the metadata log has lost the finalization", () => {
     const cluster = clusterBeforeUpgrade()
-    cluster.register(1, { storedLevel: 1 })
-    expect(releaseLevelOf(cluster.state)).toBe(1)
-    expect(cluster.register(2, { storedLevel: 3 })).toMatchObject({
+    cluster.register(1, { storedLevel: LEVEL })
+    expect(releaseLevelOf(cluster.state)).toBe(LEVEL)
+    expect(cluster.register(2, { storedLevel: NEXT + 1 })).toMatchObject({
       errorCode: ERROR_CODES.INVALID_REGISTRATION,
-      message: expect.stringMatching(/at feature level 3, .*upgrade the other brokers first/),
+      message: expect.stringMatching(`at feature level ${NEXT + 1}, .*upgrade the other brokers first`),
     })
-    cluster.register(2, { storedLevel: 2 })
+    cluster.register(2, { storedLevel: NEXT })
     expect(cluster.events.slice(-2)).toMatchObject([
       { kind: 'features-finalized', epoch: 2 },
       { kind: 'broker-registered' },
     ])
-    cluster.register(1, { storedLevel: 1 })
-    expect(releaseLevelOf(cluster.state)).toBe(2)
+    cluster.register(1, { storedLevel: LEVEL })
+    expect(releaseLevelOf(cluster.state)).toBe(NEXT)
   })
 
   it("starts at the data directory's level, if the whole metadata log was lost", () => {
     supportNextLevel()
     const cluster = new MetadataCluster()
-    cluster.register(1, { storedLevel: 2 })
-    expect(releaseLevelOf(cluster.state)).toBe(2)
+    cluster.register(1, { storedLevel: NEXT })
+    expect(releaseLevelOf(cluster.state)).toBe(NEXT)
   })
 
   it('is rejected if it is unsupported or a downgrade', () => {
@@ -100,7 +104,7 @@ describe('a feature level', () => {
     ] as const)
       expect(finalize(cluster, level, name).errorCode).toBe(ERROR_CODES.INVALID_UPDATE_VERSION)
     const { length } = cluster.events
-    expect(finalize(cluster, 1).errorCode).toBe(0)
+    expect(finalize(cluster, LEVEL).errorCode).toBe(0)
     expect(cluster.events).toHaveLength(length)
   })
 
@@ -118,7 +122,7 @@ describe('a feature level', () => {
     const read = () => metadataEventCodec.decode(null, value)
     expect(read).toThrow(ReleaseTooOldError)
     expect(read).toThrow(
-      /finalized millrace.version at level 9, but this release supports only levels 1 to 1: run the release/,
+      `finalized millrace.version at level 9, but this release supports only levels 1 to ${LEVEL}: run the release`,
     )
   })
 })

@@ -16,14 +16,14 @@ it('shows the feature levels of a new cluster as finalized', async () => {
     'FEATURE              LEVEL  STATE',
     'group.version            1  finalized',
     'metadata.version        25  finalized',
-    'millrace.version         1  finalized',
+    'millrace.version         2  finalized',
     'share.version            2  finalized',
     'streams.version          1  finalized',
     'transaction.version      2  finalized',
   ])
   expect((await cli('cluster features --upgrade')).exitCode).toBe(0)
   expect((await cli('cluster describe')).lines).toContain(
-    'group.version 1, metadata.version 25, millrace.version 1, share.version 2, streams.version 1, transaction.version 2',
+    'group.version 1, metadata.version 25, millrace.version 2, share.version 2, streams.version 1, transaction.version 2',
   )
   expect(jsonOf(await cli('cluster health --json'))).toMatchObject([{ healthy: true, pending_features: [] }])
 })

@@ -120,7 +120,7 @@ it('rejects, without changes, a directory in which a newer release has stored it
 it.each(['', '2 00000000\n'])('does not take the corrupt feature-level file %j for level 1', async (text) => {
   const disk = await stoppedBrokerDisk()
   await writeFileAndSync(disk, LEVEL_FILE, Buffer.from(text))
-  await expectRejected(disk, /is at feature level 2, .*No data was changed/)
+  expect((await openDirectory(disk)).featureLevel).toBe(2)
 })
 
 it("reports a newer feature level, and does not advise to replace that release's key ring", async () => {

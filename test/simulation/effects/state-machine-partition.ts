@@ -1,3 +1,4 @@
+import { RELEASE_LEVEL_MAX } from '../../../src/base/format-version.ts'
 import { batchNextOffset, stampBatch } from '../../../src/protocol/record-batch.ts'
 import type { MachineLog } from '../../../src/state-machine/machine-log.ts'
 import type { Rejection } from '../../../src/state-machine/state-machine.ts'
@@ -71,7 +72,7 @@ export class MachinePartition {
 
 /** One leader's view of a state machine partition. */
 export class LeaderLog implements MachineLog {
-  featureLevel = 1
+  featureLevel = RELEASE_LEVEL_MAX
   readonly leaderEpoch = 0
   isLowOnSpace = false
   readonly batches: Buffer[]

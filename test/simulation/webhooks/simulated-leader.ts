@@ -1,3 +1,4 @@
+import { RELEASE_LEVEL_MAX } from '../../../src/base/format-version.ts'
 import { silentLogger } from '../../../src/base/logger.ts'
 import type { Uuid } from '../../../src/base/uuid.ts'
 import type {
@@ -198,7 +199,7 @@ export class SimulatedLeader {
     return {
       wallMs: this.process.wallMs(),
       monotonicMs: this.process.monotonicMs(),
-      featureLevel: 1,
+      featureLevel: RELEASE_LEVEL_MAX,
       uniqueId: () => String(this.#random.next()),
       random: this.#random.next,
       routeOf: (topic, record) => this.#routeOf(topic, record),

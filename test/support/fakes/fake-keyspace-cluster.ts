@@ -1,5 +1,6 @@
 import { setImmediate } from 'node:timers/promises'
 import { ManualEnvironment, type Timer } from '../../../src/base/environment.ts'
+import { RELEASE_LEVEL_MAX } from '../../../src/base/format-version.ts'
 import { Scripting } from '../../../src/extensions/keyspace/lua/scripting.ts'
 import { KeyspaceRouter } from '../../../src/extensions/keyspace/router/keyspace-router.ts'
 import type {
@@ -140,7 +141,7 @@ export class FakeKeyspaceCluster {
     return {
       wallMs: environment.wallMs() + this.wallStepMs,
       monotonicMs: environment.monotonicMs(),
-      featureLevel: 1,
+      featureLevel: RELEASE_LEVEL_MAX,
       uniqueId: () => environment.randomBytes(16).toString('base64url'),
       random: () => environment.random(),
       denialOf,

@@ -1,11 +1,12 @@
 import { partitionPoint } from '../../../src/base/collections.ts'
+import { RELEASE_LEVEL_MAX } from '../../../src/base/format-version.ts'
 import { batchNextOffset, batchRecordCount, stampBatch } from '../../../src/protocol/record-batch.ts'
 import type { MachineLog } from '../../../src/state-machine/machine-log.ts'
 import type { Rejection } from '../../../src/state-machine/state-machine.ts'
 
 /** An in-memory state machine log whose commits the test controls. */
 export class MemoryMachineLog implements MachineLog {
-  featureLevel = 1
+  featureLevel: number = RELEASE_LEVEL_MAX
   readonly batches: Buffer[] = []
   readonly leaderEpoch = 0
   isLowOnSpace = false

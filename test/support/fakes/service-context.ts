@@ -1,3 +1,4 @@
+import { RELEASE_LEVEL_MAX } from '../../../src/base/format-version.ts'
 import {
   NO_VALUES,
   type PartitionId,
@@ -12,7 +13,7 @@ export function fakeServiceContext(wallMs = 0, target: PartitionId | null = null
   return {
     wallMs,
     monotonicMs: 0,
-    featureLevel: 1,
+    featureLevel: RELEASE_LEVEL_MAX,
     uniqueId: () => 'unique',
     random: () => 0,
     principal: null,

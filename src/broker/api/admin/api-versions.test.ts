@@ -6,7 +6,7 @@ import { advertisedFeaturesOf } from './features.ts'
 
 const software = { clientSoftwareName: 'a.client-1', clientSoftwareVersion: '1.2.3' }
 
-const DEFAULT_LEVELS = { levels: new Map(), levelsEpoch: 0 }
+const NEW_CLUSTER_LEVELS = { levels: new Map([['millrace.version', 2]]), levelsEpoch: 0 }
 
 describe('ApiVersions', () => {
   it('A13: advertises exactly the served APIs at every version', async () => {
@@ -26,11 +26,11 @@ describe('ApiVersions', () => {
 
   const alwaysSupported = [
     { name: 'metadata.version', minVersion: 25, maxVersion: 25 },
-    { name: 'millrace.version', minVersion: 1, maxVersion: 1 },
+    { name: 'millrace.version', minVersion: 1, maxVersion: 2 },
   ]
   const alwaysFinalized = [
     { name: 'metadata.version', minVersionLevel: 25, maxVersionLevel: 25 },
-    { name: 'millrace.version', minVersionLevel: 1, maxVersionLevel: 1 },
+    { name: 'millrace.version', minVersionLevel: 2, maxVersionLevel: 2 },
   ]
 
   it('A3: advertises no feature whose APIs are not served', async () => {
@@ -41,7 +41,7 @@ describe('ApiVersions', () => {
       finalizedFeaturesEpoch: 1,
       zkMigrationReady: false,
     })
-    expect(advertisedFeaturesOf([], 3, DEFAULT_LEVELS)).toMatchObject({
+    expect(advertisedFeaturesOf([], 3, NEW_CLUSTER_LEVELS)).toMatchObject({
       finalizedFeatures: alwaysFinalized,
       finalizedFeaturesEpoch: 0,
     })
@@ -53,12 +53,12 @@ describe('ApiVersions', () => {
       ...alwaysFinalized,
       { name: 'transaction.version', maxVersionLevel: 2, minVersionLevel: 2 },
     ]
-    expect(advertisedFeaturesOf(advertised, 3, DEFAULT_LEVELS)).toEqual({
+    expect(advertisedFeaturesOf(advertised, 3, NEW_CLUSTER_LEVELS)).toEqual({
       supportedFeatures: alwaysSupported,
       finalizedFeatures,
       finalizedFeaturesEpoch: 0,
     })
-    expect(advertisedFeaturesOf(advertised, 4, DEFAULT_LEVELS)).toMatchObject({
+    expect(advertisedFeaturesOf(advertised, 4, NEW_CLUSTER_LEVELS)).toMatchObject({
       supportedFeatures: [...alwaysSupported, { name: 'transaction.version', minVersion: 0, maxVersion: 2 }],
       finalizedFeatures,
     })
