@@ -88,23 +88,6 @@ export function featureLevelOf(levels: FinalizedLevels, name: string): number {
 }
 
 /**
- * Returns the highest level of each feature that all given brokers support. Omits features that are already
- * at that level.
- */
-export function upgradableLevels(
-  levels: FinalizedLevels,
-  brokers: Iterable<{ readonly features: readonly FeatureRange[] }>,
-): FinalizedLevels {
-  const releases = [...brokers].map(({ features }) => features)
-  const upgrades = new Map<string, number>()
-  for (const { name, max } of FEATURES) {
-    const common = Math.min(max, ...releases.map((ranges) => featureRangeOf(ranges, name)[2]))
-    if (common > featureLevelOf(levels, name)) upgrades.set(name, common)
-  }
-  return upgrades
-}
-
-/**
  * Returns an error message if a release's feature ranges do not cover the finalized levels, otherwise null.
  * The message is worded to suit both the rejected and the rejecting broker.
  */

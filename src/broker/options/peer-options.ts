@@ -1,5 +1,6 @@
 import { boolean, int, list, long, millraceOnly, password, string } from '../../base/options.ts'
 import { NO_LISTENER, validateHostAndPort } from './host-and-port.ts'
+import { ignored } from './ignored-option-reasons.ts'
 
 /** The options with which a broker can name the other brokers of its cluster. */
 export const SEED_OPTIONS = ['peer.join', 'peer.initial.brokers', 'none'] as const
@@ -43,16 +44,16 @@ export const peerOptions = millraceOnly({
     'Maximum number of brokers that vote in the metadata quorum. The controller chooses an odd number of voters, spread over racks and at most one per host. It chooses fewer than the maximum if one rack would otherwise hold a majority.',
     { dynamic: true, min: 3, max: 9 },
   ),
-  'features.auto.activation': boolean(
-    'true',
-    'Finalizes (permanently enables) the feature levels of a new release automatically once all brokers support them and have run for features.auto.activation.delay.ms. Set to false to keep a downgrade to the previous release possible.',
-    { dynamic: true },
-  ),
-  'features.auto.activation.delay.ms': long(
-    '86400000',
-    'Time that all brokers must run without a restart before the feature levels of a new release are finalized (permanently enabled), in milliseconds.',
-    { dynamic: true, min: 0 },
-  ),
+  ...ignored('only an operator finalizes an upgrade', {
+    'features.auto.activation': boolean('false', 'Finalizes new feature levels automatically.', {
+      dynamic: true,
+    }),
+    'features.auto.activation.delay.ms': long(
+      '86400000',
+      'Time before new feature levels are finalized automatically, in milliseconds.',
+      { dynamic: true, min: 0 },
+    ),
+  }),
   'clock.hold.ms': long(
     '86400000',
     'Time for which a single broker ignores a backward step of its system clock, so that no delay or window ends early, in milliseconds. Set to 0 to accept the step.',

@@ -13,7 +13,6 @@ import { PeerControllerClient } from '../cluster/peer-controller-client.ts'
 import type { BrokerImage } from '../metadata/broker-image.ts'
 import { decodeMetadataBatches } from '../metadata/decode-metadata-batches.ts'
 import { dynamicOption } from '../metadata/dynamic-option.ts'
-import { FeatureLevelReconciler } from '../metadata/feature-level-reconciler.ts'
 import { releaseLevelOf } from '../metadata/features.ts'
 import {
   KAFKA_METADATA_TOPIC,
@@ -68,7 +67,7 @@ export async function openMetadata(
   components: Pick<BrokerComponents, 'directory' | 'registry' | 'member' | 'identity'>,
   defaults: TopicConfig,
 ): Promise<MetadataNode> {
-  const { options, environment, logger, clock } = settings
+  const { options, environment, clock } = settings
   const { directory, registry, member } = components
   const { clusterId, directoryId, ignoresCase } = directory
   const { hasJoined } = components.identity
@@ -122,14 +121,6 @@ export async function openMetadata(
     metadata.close()
     throw error
   }
-  const reconciler = new FeatureLevelReconciler({
-    metadata,
-    environment,
-    logger,
-    isAutomatic: dynamicOption('features.auto.activation', options, metadata),
-    delayMs: dynamicOption('features.auto.activation.delay.ms', options, metadata),
-  })
-  metadata.onClose(() => reconciler.close())
   await followFeatureLevel(metadata, directory, settings)
   return metadata
 }

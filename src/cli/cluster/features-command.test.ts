@@ -28,20 +28,9 @@ it('shows the feature levels of a new cluster as finalized', async () => {
   expect(jsonOf(await cli('cluster health --json'))).toMatchObject([{ healthy: true, pending_features: [] }])
 })
 
-it('turns automatic finalization off with --hold and on with --no-hold', async () => {
-  const isAutomatic = async () => (await cli('config get broker 1 features.auto.activation')).lines.join()
-  expect((await cli('cluster features --hold')).notes).toEqual([
-    "automatic finalization is off: after a rolling upgrade, finalize new feature levels with 'millrace cluster features --upgrade'",
-  ])
-  expect(await isAutomatic()).toMatch(/false/)
-  expect((await cli('cluster features --hold --json')).notes).toEqual([])
-  expect((await cli('cluster features')).notes.join()).toContain('turn it back on with --no-hold')
-  expect((await cli('cluster features --upgrade')).notes).toEqual([
-    'nothing was finalized: the brokers have no higher feature level in common',
-  ])
-  await cli('cluster features --no-hold')
-  expect((await cli('cluster features')).notes).toEqual([])
-  expect(await isAutomatic()).toMatch(/true/)
+it('accepts --hold, but not together with --upgrade', async () => {
+  expect((await cli('cluster features --hold')).exitCode).toBe(0)
+  expect((await cli('cluster features --hold --upgrade')).exitCode).toBe(2)
 })
 
 it('explains why a feature level is not finalized', () => {

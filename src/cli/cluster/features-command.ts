@@ -1,5 +1,5 @@
+import { Option } from 'commander'
 import { describeBrokers } from '../../kafka-client/admin/cluster-admin.ts'
-import { alterConfigs, describeConfigs } from '../../kafka-client/admin/config-admin.ts'
 import {
   describeFeatureState,
   describeFeatures,
@@ -10,37 +10,14 @@ import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { toSnakeCase } from '../common/io/json-output.ts'
 
-const AUTO_ACTIVATION_CONFIG = 'features.auto.activation'
-
-interface FeaturesOptions {
-  readonly upgrade?: boolean
-  /**
-   * True disables automatic finalization of feature levels, false enables it, and undefined leaves it
-   * unchanged.
-   */
-  readonly hold?: boolean
-}
-
 /**
  * Implements `cluster features`: shows the active and supported feature levels, and with `--upgrade`
  * finalizes new levels.
  */
 async function clusterFeatures(
   { io, json, output, cluster }: CliSession,
-  { upgrade = false, hold }: FeaturesOptions,
+  { upgrade = false }: { readonly upgrade?: boolean },
 ): Promise<void> {
-  if (hold !== undefined) {
-    await alterConfigs(
-      cluster,
-      { kind: 'broker', name: '' },
-      new Map([[AUTO_ACTIVATION_CONFIG, hold ? 'false' : null]]),
-    )
-    output.info(
-      hold
-        ? "automatic finalization is off: after a rolling upgrade, finalize new feature levels with 'millrace cluster features --upgrade'"
-        : 'new feature levels will be finalized automatically one day after all brokers support them; you cannot downgrade afterwards',
-    )
-  }
   const { brokers } = await describeBrokers(cluster)
   const before = await describeFeatures(cluster, brokers)
   const features = upgrade ? await finalizeFeatures(cluster, brokers) : before
@@ -59,11 +36,6 @@ async function clusterFeatures(
       { title: 'STATE', value: describeFeatureState },
     ]),
   )
-  const [automatic] = await describeConfigs(cluster, { kind: 'broker', name: '' }, [AUTO_ACTIVATION_CONFIG])
-  if (hold === undefined && !upgrade && automatic?.value === 'false')
-    io.log(
-      "automatic finalization is off: finalize new feature levels with 'millrace cluster features --upgrade', or turn it back on with --no-hold",
-    )
 }
 
 /** Reports which levels `--upgrade` raised, so that an upgrade that changed nothing does not look successful. */
@@ -87,13 +59,11 @@ export function addClusterFeaturesCommand(cluster: CliCommand): void {
       '--upgrade',
       'finalize the highest feature levels that all brokers support; you cannot downgrade afterwards',
     )
-    .option(
-      '--hold',
-      'do not finalize new feature levels automatically, so that you can still roll back an upgrade',
-    )
-    .option(
-      '--no-hold',
-      'finalize feature levels automatically one day after all brokers support them (the default)',
+    .addOption(
+      new Option(
+        '--hold',
+        'keep the current levels, so that you can still roll back (the default)',
+      ).conflicts('upgrade'),
     )
     .kafkaAction(clusterFeatures)
     .examples('millrace cluster features', 'millrace cluster features --upgrade')

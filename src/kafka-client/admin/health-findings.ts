@@ -71,7 +71,10 @@ const ADVICE: Readonly<Record<string, readonly [HealthFinding['severity'], strin
   draining: ['info', 'When the broker has no replicas left, decommission it or return it to service.'],
   leaving: ['info', 'Stop the broker when it has no replicas left and is no longer a voter.'],
   reassigning: ['info', 'No action is needed. Partitions stay available while they move.'],
-  'feature-pending': ['info', 'Upgrade all brokers, then finalize the feature levels.'],
+  'feature-pending': [
+    'info',
+    "The upgrade is not finalized. When all brokers run the new release and you need no rollback, run 'millrace cluster features --upgrade'.",
+  ],
 }
 const STATE_MESSAGES: Readonly<Record<BrokerState, string>> = {
   maintenance: 'is in maintenance',

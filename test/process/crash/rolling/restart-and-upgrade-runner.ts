@@ -54,7 +54,6 @@ const SETTINGS = {
   'offsets.topic.num.partitions': '3',
   'group.initial.rebalance.delay.ms': '0',
   'group.min.session.timeout.ms': '500',
-  'features.auto.activation': 'false',
 }
 
 /** Performs `rounds` rolling restarts under load. */
