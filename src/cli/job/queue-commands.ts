@@ -147,10 +147,14 @@ function defineQueueSetCommand(command: CliCommand): void {
       'maximum number of completed jobs to keep, and of cancelled jobs (default: 10000)',
       parseNonNegative,
     )
-    .option('--failed-retention <duration>', 'how long to keep a failed job (default: 7d)', parseDurationMs)
+    .option(
+      '--failed-retention <duration>',
+      'how long to keep a failed job (default: until it is retried or deleted)',
+      parseDurationMs,
+    )
     .option(
       '--failed-retention-jobs <count>',
-      'maximum number of failed jobs to keep (default: 10000)',
+      'maximum number of failed jobs to keep (default: no limit)',
       parseNonNegative,
     )
     .option(

@@ -121,11 +121,11 @@ export const QUEUE_FIELDS = {
     RETENTION_JOBS_BOUNDS,
   ),
   failed_retention_ms: integer(
-    'How long to keep a failed job, in milliseconds. Default: 7 days.',
+    'How long to keep a failed job, in milliseconds. Default: until it is retried or deleted, or `retention_ms` if its worker has handled the failure.',
     RETENTION_MS_BOUNDS,
   ),
   failed_retention_jobs: integer(
-    'The maximum number of failed jobs to keep. Default: 10,000.',
+    'The maximum number of failed jobs to keep, and of handled failures. Default: no limit, or `retention_jobs` for handled failures.',
     RETENTION_JOBS_BOUNDS,
   ),
   deduplication_window_ms: integer(
@@ -137,12 +137,20 @@ export const QUEUE_FIELDS = {
 /** The settings of a job queue, as clients send and receive them over HTTP. */
 export type QueueSettings = FieldsOf<typeof QUEUE_FIELDS, never>
 
-/** Returns for how long a queue keeps its jobs in a finished state, and how many of them. */
-export function retentionOf(settings: QueueSettings, state: 'completed' | 'failed' | 'cancelled') {
-  const isFailed = state === 'failed'
+/**
+ * Returns for how long a queue keeps its jobs in a finished stage, and how many of them. A failure that is not
+ * handled is unfinished work, so only an explicit setting removes it.
+ */
+export function retentionOf(
+  settings: QueueSettings,
+  stage: 'completed' | 'failed' | 'handled' | 'cancelled',
+) {
+  const { retention_ms: retentionMs = 7 * 86_400_000, retention_jobs: countMax = 10_000 } = settings
+  if (stage === 'completed' || stage === 'cancelled') return { retentionMs, countMax }
+  const isHandled = stage === 'handled'
   return {
-    retentionMs: (isFailed ? settings.failed_retention_ms : settings.retention_ms) ?? 7 * 86_400_000,
-    countMax: (isFailed ? settings.failed_retention_jobs : settings.retention_jobs) ?? 10_000,
+    retentionMs: settings.failed_retention_ms ?? (isHandled ? retentionMs : Number.POSITIVE_INFINITY),
+    countMax: settings.failed_retention_jobs ?? (isHandled ? countMax : Number.POSITIVE_INFINITY),
   }
 }
 

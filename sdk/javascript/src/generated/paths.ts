@@ -3521,9 +3521,9 @@ export type Queue = {
   "retention_ms"?: number
   /** The maximum number of completed jobs to keep, and of cancelled jobs. Default: 10,000. */
   "retention_jobs"?: number
-  /** How long to keep a failed job, in milliseconds. Default: 7 days. */
+  /** How long to keep a failed job, in milliseconds. Default: until it is retried or deleted, or `retention_ms` if its worker has handled the failure. */
   "failed_retention_ms"?: number
-  /** The maximum number of failed jobs to keep. Default: 10,000. */
+  /** The maximum number of failed jobs to keep, and of handled failures. Default: no limit, or `retention_jobs` for handled failures. */
   "failed_retention_jobs"?: number
   /** How long a deduplication ID stays in use after its job was enqueued, even if the job has finished, in milliseconds. Default: 0. */
   "deduplication_window_ms"?: number
@@ -3558,9 +3558,9 @@ export type QueueSettings = {
   "retention_ms"?: number
   /** The maximum number of completed jobs to keep, and of cancelled jobs. Default: 10,000. */
   "retention_jobs"?: number
-  /** How long to keep a failed job, in milliseconds. Default: 7 days. */
+  /** How long to keep a failed job, in milliseconds. Default: until it is retried or deleted, or `retention_ms` if its worker has handled the failure. */
   "failed_retention_ms"?: number
-  /** The maximum number of failed jobs to keep. Default: 10,000. */
+  /** The maximum number of failed jobs to keep, and of handled failures. Default: no limit, or `retention_jobs` for handled failures. */
   "failed_retention_jobs"?: number
   /** How long a deduplication ID stays in use after its job was enqueued, even if the job has finished, in milliseconds. Default: 0. */
   "deduplication_window_ms"?: number
@@ -4023,6 +4023,8 @@ export type JobReport = {
   "log"?: string
   /** For `fail`: if true, the job is `cancelled` with this error. If you have enqueued another job that retries its work, also set `retryable`, so that the metrics count a retry. Default: false. */
   "cancel"?: boolean
+  /** For `fail`: true if you have passed the failure on to the application, such as through a result backend. If the job fails permanently, it then expires like a completed job. Default: false. */
+  "handled"?: boolean
   /** For `fail`: if false, the job fails permanently even if attempts remain. Default: true. */
   "retryable"?: boolean
 }

@@ -87,9 +87,9 @@ class QueueSettings(TypedDict, total=False):
     retention_jobs: int
     """The maximum number of completed jobs to keep, and of cancelled jobs. Default: 10,000."""
     failed_retention_ms: int | timedelta
-    """How long to keep a failed job. Default: 7 days."""
+    """How long to keep a failed job. Default: until it is retried or deleted."""
     failed_retention_jobs: int
-    """The maximum number of failed jobs to keep. Default: 10,000."""
+    """The maximum number of failed jobs to keep. Default: no limit."""
     deduplication_window_ms: int | timedelta
     """How long after enqueueing a deduplication ID stays in use, even if its job has finished. Default: 0."""
 

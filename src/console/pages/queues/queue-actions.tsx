@@ -45,14 +45,14 @@ function retentionFields(prefix: '' | 'failed_', state: string): Field[] {
       label: `Keep ${state} jobs for`,
       flag,
       codec: DURATION,
-      placeholder: '7d',
+      placeholder: prefix ? 'No limit' : '7d',
     },
     {
       path: `${prefix}retention_jobs`,
       label: `Number of ${state} jobs to keep`,
       flag: `${flag}-jobs`,
       codec: NUMBER,
-      placeholder: '10000',
+      placeholder: prefix ? 'No limit' : '10000',
     },
   ]
 }

@@ -230,7 +230,7 @@ function toReport(report: Validated<typeof JOB_REPORT_SCHEMA>): JobReport {
   const errorCause = report.error_cause?.slice(0, LENGTHS_MAX.errorCause)
   const errorStack = report.error_stack?.slice(0, LENGTHS_MAX.errorStack)
   const failure = { error, errorType, errorCause, errorStack, isRetryable, isCancelled: report.cancel }
-  return { id, token, action, ...failure, progress, log }
+  return { id, token, action, ...failure, isHandled: report.handled, progress, log }
 }
 
 function exceededLimit({ bytes, depth }: RawJson): string | null {

@@ -461,6 +461,9 @@ export const JOB_REPORT_SCHEMA = exactObject('JobReport', {
     cancel: boolean(
       'For `fail`: if true, the job is `cancelled` with this error. If you have enqueued another job that retries its work, also set `retryable`, so that the metrics count a retry. Default: false.',
     ),
+    handled: boolean(
+      'For `fail`: true if you have passed the failure on to the application, such as through a result backend. If the job fails permanently, it then expires like a completed job. Default: false.',
+    ),
     retryable: boolean(
       'For `fail`: if false, the job fails permanently even if attempts remain. Default: true.',
     ),

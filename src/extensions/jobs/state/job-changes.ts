@@ -100,15 +100,16 @@ export class JobChanges {
     )
   }
 
-  /** Ends a job in a finished state. */
-  finish(job: Job, state: 'completed' | 'failed' | 'cancelled'): void {
+  /** Ends a job in a finished stage. */
+  finish(job: Job, stage: 'completed' | 'failed' | 'handled' | 'cancelled'): void {
+    const state = STATE_OF_STAGE[stage]
     const hasDeadLetter = state === 'failed' && this.queue.stored.settings.dead_letter !== undefined
     this.countOutcome(job, state)
     // A job that this one was debounced behind must not be retried, even after retention has removed this one.
     if (state !== 'cancelled' && !job.isScheduled)
       for (const older of this.withSameHash(job))
         if (older.number < job.number) this.#jobs.set(older.number, { ...older, isSuperseded: true })
-    this.set({ ...job, stage: hasDeadLetter ? 'dead-lettering' : state, atMs: this.wallMs })
+    this.set({ ...job, stage: hasDeadLetter ? 'dead-lettering' : stage, atMs: this.wallMs })
   }
 
   /** Adds an outcome to the metrics and the history of the queue. */

@@ -49,7 +49,9 @@ export function writeDeadLetters(queue: Queue, timerId: number, context: Service
   if (texts === undefined) return NO_CHANGE
   const effects: Effect[] = []
   for (const [index, job] of jobs.entries()) {
-    const record = deadLetter(queue, job, texts[2 * index], texts[2 * index + 1])
+    const [{ error = '', isHandled }] = decodeValue<AttemptRecord>(texts[2 * index + 1])
+    if (isHandled) failed[index] = { ...job, stage: 'handled' }
+    const record = deadLetter(queue, job, error, texts[2 * index])
     // The record waits in the output buffer while the topic is missing.
     const target = routeOrWait(settings.dead_letter, record, owner, context)
     if (context.isBlocked(target, owner?.name)) break
@@ -61,11 +63,10 @@ export function writeDeadLetters(queue: Queue, timerId: number, context: Service
 function deadLetter(
   { stored, jobs }: Queue,
   job: Job,
+  error: string,
   payloadText?: string | null,
-  recordText?: string | null,
 ): EffectRecord {
   const [header, payload] = decodeValue<JobHeader>(payloadText)
-  const [{ error = '' }] = decodeValue<AttemptRecord>(recordText)
   const id = jobIdOf(job)
   const { text: jobName } = jobs.names.get(job.nameId)
   const headers = [

@@ -4,7 +4,15 @@ import { retentionOf } from '../queue-settings.ts'
 import { JobChanges } from './job-changes.ts'
 import type { JobReport, JobTimer, LeasedJob, ReportStatus } from './job-commands.ts'
 import type { JobDecision, Steps } from './job-decision.ts'
-import { availableIn, encodeJobs, isRunning, type Job, jobIdOf, STATE_OF_STAGE } from './job-row.ts'
+import {
+  availableIn,
+  encodeJobs,
+  HANDLED_STAGE_LEVEL,
+  isRunning,
+  type Job,
+  jobIdOf,
+  STATE_OF_STAGE,
+} from './job-row.ts'
 import { type AttemptError, type AttemptRecord, encodeValue, payloadKey, progressKey } from './job-values.ts'
 import type { Allowance } from './leases/allowance.ts'
 import {
@@ -215,7 +223,8 @@ export class JobLeases {
 
   #fail(changes: JobChanges, job: Job, lease: Lease, report: JobReport, context: ServiceContext): void {
     const { token, errorType, errorCause, errorStack, isRetryable = true } = report
-    const error = { error: truncateError(report.error), errorType, errorCause, errorStack }
+    const isHandled = (report.isHandled && context.featureLevel >= HANDLED_STAGE_LEVEL) || undefined
+    const error = { error: truncateError(report.error), errorType, errorCause, errorStack, isHandled }
     const outcome = errorType === INTERRUPTION_ERRORS.timeout.errorType ? 'timed-out' : 'failed'
     const stage = report.isCancelled ? 'stopping' : job.stage
     if (report.isCancelled && report.isRetryable) changes.countOutcome(job, 'retried')
@@ -305,7 +314,8 @@ function failAttempt(
   const ended = changes.addRecord(job, lease, outcome, failure.error)
   if (outcome === 'timed-out') stats.counts.timedOut++
   if (outcome === 'cancelled') changes.finish(ended, 'cancelled')
-  else if (!failure.isRetryable || !hasAttemptsLeft(job.attempt, retry)) changes.finish(ended, 'failed')
+  else if (!failure.isRetryable || !hasAttemptsLeft(job.attempt, retry))
+    changes.finish(ended, failure.error.isHandled ? 'handled' : 'failed')
   else {
     changes.countOutcome(job, 'retried')
     changes.set(availableIn(ended, retryDelayMs(job.attempt, retry, context.random()), changes.wallMs))

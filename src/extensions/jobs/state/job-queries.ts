@@ -108,9 +108,11 @@ export function groupErrors(
   if (nameId === null) return { kind: 'errors', errors: [], failedCount: 0 }
   // A pinned job is the cause of other failures, so those must not displace it.
   const pinned = jobs.lastRecordKeys('pinned-failed', ERROR_LOOKUPS_MAX / 2, nameId)
-  const newest = jobs.lastRecordKeys('dead-lettering', ERROR_LOOKUPS_MAX - pinned.length, nameId)
+  const newest: number[] = []
+  for (const stage of ['dead-lettering', 'failed', 'handled'] as const)
+    newest.push(...jobs.lastRecordKeys(stage, ERROR_LOOKUPS_MAX - pinned.length - newest.length, nameId))
   const records = newest
-    .concat(jobs.lastRecordKeys('failed', ERROR_LOOKUPS_MAX - pinned.length - newest.length, nameId), pinned)
+    .concat(pinned)
     .map((key) => jobs.attempts.get(key) ?? { key, errorHash: 0, messageHash: 0 })
   const lastJob = (group: typeof records) => jobs.get(jobNumberOfKey(group[0]!.key))!
   const types = largestGroups(records, (each) => each.errorHash, ERROR_TYPES_MAX)

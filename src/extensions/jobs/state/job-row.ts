@@ -30,7 +30,12 @@ export const STATE_OF_STAGE = {
   'expired-completed': null,
   'expired-failed': null,
   'expired-cancelled': null,
+  /** Failed, but its worker has passed the failure on to the application. Needs `HANDLED_STAGE_LEVEL`. */
+  handled: 'failed',
 } as const satisfies Record<string, JobState | null>
+
+/** The first feature level at which a row can have the stage `handled`. */
+export const HANDLED_STAGE_LEVEL = 2
 
 /** The state of a job in each stage in which it still has its payload and outcome. */
 export const LAST_STATE_OF_STAGE = {

@@ -32,6 +32,8 @@ export interface AttemptError {
   readonly errorType?: string | undefined
   readonly errorCause?: string | undefined
   readonly errorStack?: string | undefined
+  /** Whether the worker has passed the failure on, so that the job needs no operator if this attempt is its last. */
+  readonly isHandled?: boolean | undefined
 }
 
 /** The progress that a handler has reported so far. Each report replaces both fields. */

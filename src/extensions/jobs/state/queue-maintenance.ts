@@ -11,7 +11,7 @@ import type { JobTimer } from './job-commands.ts'
 import { writeDeadLetters } from './job-dead-letters.ts'
 import type { JobDecision, Steps } from './job-decision.ts'
 import { timeoutMsOf } from './job-leases.ts'
-import { availableIn, isFinished, isRunning, type Job, jobIdOf } from './job-row.ts'
+import { availableIn, isFinished, isRunning, type Job, jobIdOf, STATE_OF_STAGE } from './job-row.ts'
 import { BLOCKED_RETRY_MS } from './leases/attempts.ts'
 import type { LeaseIndex } from './leases/lease-index.ts'
 import { jobEvents, type Queue, type QueueStore } from './queue-store.ts'
@@ -24,10 +24,11 @@ const STEP_JOBS_MAX = 250
 const SWEEP_INTERVAL_MS_MAX = 10_000
 /** A stored time that is less far in the future is due to normal clock skew between brokers. */
 const CLOCK_SKEW_MS_MAX = 60_000
-/** The stages to which retention applies, each with the stage that follows it. */
-const RETAINED_STAGES = (['completed', 'failed', 'cancelled'] as const).map(
-  (stage) => [stage, `expired-${stage}`] as const,
+/** The stages to which retention applies, each with the stages that can follow it. */
+const RETAINED_STAGES = (['completed', 'failed', 'handled', 'cancelled'] as const).map(
+  (stage) => [stage, `expired-${STATE_OF_STAGE[stage]}`, `pinned-${STATE_OF_STAGE[stage]}`] as const,
 )
+const EXPIRED_STAGES = [...new Set(RETAINED_STAGES.map(([, expired]) => expired))]
 /** How long after its end an expired job stays readable. Clients that wait for a job poll at least once per second. */
 const OUTCOME_GRACE_MS = 10_000
 /** The part of a queue's free memory and disk space that its expired jobs may use. */
@@ -205,14 +206,15 @@ function planSweep(
     return { ...job, stage: holdsId ? 'tombstone' : 'removed', payloadBytes: 0 }
   }
   for (const job of overdue('delayed', ({ atMs }) => atMs - wallMs)) changed.push(availableIn(job, 0, wallMs))
-  for (const [stage, expired] of RETAINED_STAGES) {
+  for (const expired of EXPIRED_STAGES)
     for (const job of overdue(expired, (each) => (mustEvict ? 0 : graceMsOf(each)))) changed.push(remove(job))
+  for (const [stage, expired, pinned] of RETAINED_STAGES) {
     const { retentionMs, countMax } = retentionOf(settings, stage)
     let surplus = jobs.count(stage) - countMax
     // After the clock has stepped back, older jobs sort last. They must not displace the newest results.
     if (surplus > 0) surplus -= Math.min(countMax, jobs.countEndedAfter(stage, wallMs))
     for (const job of overdue(stage, ({ atMs }) => (surplus-- > 0 ? 0 : atMs + retentionMs - expiryMs))) {
-      if (jobs.dependencies.hasDependents(job.number)) changed.push({ ...job, stage: `pinned-${stage}` })
+      if (jobs.dependencies.hasDependents(job.number)) changed.push({ ...job, stage: pinned })
       else if (graceMsOf(job) <= 0) changed.push(remove(job))
       else {
         const keepsHash = job.isScheduled || holdsDeduplicationId(job, settings, wallMs)
@@ -228,7 +230,7 @@ function planSweep(
 
 /** Returns whether a queue's oldest expired jobs must make way for new jobs, of this queue or of another. */
 function needsSpace(store: QueueStore, { jobs, stored }: Queue): boolean {
-  const expiredCount = sumBy(RETAINED_STAGES, ([, expired]) => jobs.count(expired))
+  const expiredCount = sumBy(EXPIRED_STAGES, (expired) => jobs.count(expired))
   if (expiredCount === 0) return false
   const factor = expiredCount / jobs.size / EXPIRED_SHARE_MAX
   const neededBytes = (usedBytes: number) => Math.max(usedBytes * factor, Math.min(usedBytes, HEADROOM_BYTES))

@@ -204,7 +204,7 @@ export class QueueMonitor {
 
 /** Ignores end times far in the future, which a wrong clock has left. */
 function countRecentlyFailed({ jobs }: Queue, wallMs: number): number {
-  return sumBy(['failed', 'dead-lettering', 'pinned-failed'] as const, (stage) =>
+  return sumBy(['failed', 'handled', 'dead-lettering', 'pinned-failed'] as const, (stage) =>
     jobs.count(stage) === 0
       ? 0
       : jobs.countEndedAfter(stage, Math.max(0, wallMs - FAILING_MS)) -

@@ -89,12 +89,12 @@ public final class QueueSettings extends Fields<QueueSettings> {
     return with("retention_jobs", count);
   }
 
-  /** Sets how long failed jobs are kept. Default: 7 days. */
+  /** Sets how long failed jobs are kept. Default: until they are retried or deleted. */
   public QueueSettings failedRetention(Duration duration) {
     return with("failed_retention_ms", duration);
   }
 
-  /** Sets the maximum number of failed jobs to keep. Default: 10,000. */
+  /** Sets the maximum number of failed jobs to keep. Default: no limit. */
   public QueueSettings failedRetentionJobs(int count) {
     return with("failed_retention_jobs", count);
   }
