@@ -28,8 +28,7 @@ can read about 7,000 fractional scores. Read a larger set in pages with \`ZRANGE
 those of Redis. Estimates can therefore differ, and you cannot copy a sketch from Redis with \`GET\` and \`SET\`.
 Each change logs the whole sketch, so add many elements per \`PFADD\`. \`PFCOUNT\` never aborts a \`WATCH\`.`,
   Server: `\`PUBLISH\` needs \`write\` on the channel. \`PUBSUB\` covers the whole cluster: \`NUMSUB\` needs \`read\` on each
-channel, and \`CHANNELS\` lists only those that you can read. \`TIME\` has millisecond resolution, and does not advance within a
-transaction or script.`,
+channel, and \`CHANNELS\` lists only those that you can read.`,
   Scripts: 'Each command that a script calls needs its own permissions. See [Lua scripts](redis-scripts.md).',
 }
 

@@ -9,6 +9,8 @@ export interface CommandContext {
   readonly nowMs: number
   /** The integer to add to a time of the keyspace clock to get a Unix time. */
   readonly wallOffsetMs: number
+  /** Returns the Unix time in µs. Unlike `nowMs`, it advances with every call. */
+  readUnixUs(): number
   /**
    * Returns why the ACLs deny the operation, and audits the denial. Returns undefined if they allow it. `name` is
    * empty for `cluster`.

@@ -29,6 +29,7 @@ function createKeyspace() {
       store,
       nowMs: 0,
       wallOffsetMs: WALL_OFFSET_MS,
+      readUnixUs: () => WALL_OFFSET_MS * 1000,
       denial: () => undefined,
       allows: () => true,
       mayReadPrefix: () => true,
@@ -158,7 +159,7 @@ describe('time', () => {
     run(`set k v pxat ${WALL_OFFSET_MS + 500}`)
     const later = { nowMs: 100, wallOffsetMs: WALL_OFFSET_MS + 60_000 }
     expect(run('pttl k', later)).toBe(400)
-    expect(run('time', later)).toEqual(['1700000060', '100000'])
+    expect(run('time', { readUnixUs: () => 1_700_000_060_000_123 })).toEqual(['1700000060', '123'])
   })
 
   it('caps a deadline at the largest exact number', () => {

@@ -66,9 +66,9 @@ function describeChannels([, name, ...args]: Arguments, context: CommandContext)
   return [...channels]
 }
 
-function time(_: Arguments, { nowMs, wallOffsetMs }: CommandContext): Reply {
-  const unixMs = nowMs + wallOffsetMs
-  return [String(Math.floor(unixMs / 1000)), String((unixMs % 1000) * 1000)]
+function time(_: Arguments, context: CommandContext): Reply {
+  const unixUs = context.readUnixUs()
+  return [String(Math.floor(unixUs / 1e6)), String(unixUs % 1e6)]
 }
 
 function ping(args: Arguments): Reply {

@@ -16,6 +16,9 @@ export class KeyspaceClock {
   wallOffsetMs: number
   readonly #startMs: number
   readonly #startMonotonicMs: number
+  /** The part of a millisecond that `nowMs` omits. */
+  #fractionMs = 0
+  #lastReadUs = Number.NEGATIVE_INFINITY
 
   constructor(loggedMs: number, { wallMs, leadMs = 0, monotonicMs }: Clocks) {
     this.nowMs = loggedMs
@@ -25,8 +28,20 @@ export class KeyspaceClock {
   }
 
   advance({ wallMs, leadMs = 0, monotonicMs }: Clocks): void {
-    this.nowMs = this.#startMs + Math.floor(monotonicMs - this.#startMonotonicMs)
+    const elapsedMs = monotonicMs - this.#startMonotonicMs
+    this.nowMs = this.#startMs + Math.floor(elapsedMs)
+    this.#fractionMs = elapsedMs % 1
     const offsetMs = Math.floor(wallMs - leadMs) - this.nowMs
     if (Math.abs(offsetMs - this.wallOffsetMs) >= STEP_MS_MIN) this.wallOffsetMs = offsetMs
+  }
+
+  /**
+   * Returns the Unix time in µs, `elapsedMs` after the last `advance`. No two calls return the same time unless the wall
+   * clock steps back, because scripts use it as a unique member of a sorted set.
+   */
+  readUnixUs(elapsedMs: number): number {
+    const nowUs = this.nowMs * 1000 + Math.floor((this.#fractionMs + elapsedMs) * 1000)
+    this.#lastReadUs = Math.max(nowUs, this.#lastReadUs + 1)
+    return this.#lastReadUs + this.wallOffsetMs * 1000
   }
 }

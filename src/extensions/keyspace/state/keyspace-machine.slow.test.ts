@@ -13,6 +13,27 @@ function setUp() {
   return { cluster, environment: cluster.environment, client: cluster.connect(), other: cluster.connect() }
 }
 
+describe('TIME', () => {
+  const READ = "local t=redis.call('TIME') return t[1]*1000000+t[2]"
+
+  it('differs for each script of a burst, and follows the wall clock', async () => {
+    const { cluster, environment, client } = setUp()
+    const read = async () => Number((await cluster.until(client.send('EVAL', READ, '0'))).slice(1))
+    const times = await Promise.all(Array.from({ length: 50 }, read))
+    expect(new Set(times).size).toBe(50)
+    expect(times).toEqual(times.toSorted())
+    cluster.wallStepMs = -HOUR_MS
+    environment.advance(1_000)
+    expect(Math.abs((await read()) / 1000 - (environment.wallMs() - HOUR_MS))).toBeLessThan(50)
+  })
+
+  it('advances within a script', async () => {
+    const { cluster, client } = setUp()
+    const script = `local function read() ${READ} end local first=read() return read()>first`
+    expect(await cluster.until(client.send('EVAL', script, '0'))).toBe(':1')
+  })
+})
+
 describe('expiry', () => {
   it.each([HOUR_MS, -HOUR_MS])('ignores a clock step of %i ms, except for absolute times', async (stepMs) => {
     const { cluster, environment, client } = setUp()

@@ -52,7 +52,7 @@ export interface KeyspaceState {
   readonly time: LeaderTime
 }
 
-/** Runs the requests of one decision, each in its own transaction of the store. Time is frozen meanwhile. */
+/** Runs the requests of one decision, each in its own transaction of the store. No key expires meanwhile. */
 export class RequestRunner implements ScriptContext {
   readonly scripting: Scripting
   readonly store: KeyStore
@@ -66,6 +66,7 @@ export class RequestRunner implements ScriptContext {
   work = 0
   user = ''
   readonly #state: KeyspaceState
+  readonly #clock: KeyspaceClock
   readonly #access: Access
   readonly #aclWork: number
   #caller!: Owner
@@ -91,8 +92,13 @@ export class RequestRunner implements ScriptContext {
     this.wallOffsetMs = clock.wallOffsetMs
     this.startMs = state.time.readClockMs()
     this.#state = state
+    this.#clock = clock
     this.#access = access
     this.#aclWork = aclState(access) === 'disabled' ? 0 : ACL_CHECK_WORK
+  }
+
+  readUnixUs(): number {
+    return this.#clock.readUnixUs(this.#state.time.readClockMs() - this.startMs)
   }
 
   /** Sets the client and the database of the requests that follow. */
