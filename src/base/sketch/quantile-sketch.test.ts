@@ -19,10 +19,20 @@ describe('QuantileSketch', () => {
     const sketch = QuantileSketch.decode(sketchOf(values).encode())
     const sorted = values.toSorted((a, b) => a - b)
     for (const quantile of [0, 0.01, 0.25, 0.5, 0.9, 0.99, 0.999, 1]) {
-      const exact = sorted[Math.floor(quantile * (sorted.length - 1))]!
+      const exact = sorted[Math.max(0, Math.round(quantile * sorted.length) - 1)]!
       const estimate = sketch.quantile(quantile)!
       expect(Math.abs(estimate - exact)).toBeLessThanOrEqual(0.010001 * Math.abs(exact))
     }
+  })
+
+  it('uses the nearest rank', () => {
+    const few = sketchOf([10, 20, 30, 40, 1_000])
+    expect([0, 0.2, 0.21, 0.5].map((fraction) => Math.round(few.quantile(fraction)!))).toEqual([
+      10, 10, 20, 30,
+    ])
+    expect(few.quantile(0.99)).toBeGreaterThan(990)
+    const hundred = sketchOf(Array.from({ length: 100 }, (_, index) => index + 1))
+    expect(hundred.quantile(0.07)).toBeCloseTo(7, 0)
   })
 
   it('tracks its count and size, and has no quantile when empty', () => {

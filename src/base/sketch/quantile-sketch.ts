@@ -66,12 +66,13 @@ export class QuantileSketch implements Sketch<number> {
     this.#count += count
   }
 
-  /** Returns the estimated quantile for a fraction from 0 to 1, or null if the sketch is empty. */
+  /** Returns the estimated quantile for a fraction from 0 to 1 by the nearest-rank method, or null if the sketch is empty. */
   quantile(fraction: number): number | null {
-    let rank = fraction * (this.#count - 1)
+    // Without the factor, a rounding error would turn 0.07 * 100 into rank 8.
+    let rank = Math.ceil(fraction * this.#count * (1 - 2 * Number.EPSILON))
     for (const bucket of this.#bucketsInOrder()) {
       const count = this.#counts.get(bucket)!
-      if (rank < count) return bucketValue(bucket)
+      if (rank <= count) return bucketValue(bucket)
       rank -= count
     }
     return null
