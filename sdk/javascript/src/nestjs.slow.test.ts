@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
-import { Inject, Module, type ModuleMetadata } from '@nestjs/common'
-import { NestFactory, REQUEST } from '@nestjs/core'
+import { Controller, Inject, Module, type ModuleMetadata } from '@nestjs/common'
+import { LazyModuleLoader, NestFactory, REQUEST } from '@nestjs/core'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { jobService } from '../../../src/extensions/jobs/service.ts'
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
@@ -187,6 +187,33 @@ it('starts no worker if a processor or the module is set up wrongly', async () =
   )
   expect(() => Process('open')(Both.prototype, 'process')).toThrow('two methods')
   expect(worker).not.toHaveBeenCalled()
+})
+
+it('runs one worker for a controller, and for each processor of modules that are loaded lazily', async () => {
+  const processorOf = (queue: string) => {
+    class Handler {
+      readonly #queue = queue
+      process() {
+        return this.#queue
+      }
+    }
+    Processor(queue)(Handler)
+    return Handler
+  }
+  const controller = processorOf('controller')
+  Controller()(controller)
+  const worker = vi.spyOn(Object.getPrototypeOf(client.jobs), 'worker')
+  onTestFinished(() => worker.mockRestore())
+  const queues = { controller: {}, lazy1: {}, lazy2: {} }
+  const app = await start({ queues }, { imports: [moduleOf({ controllers: [controller] })] })
+  const load = (provider: ReturnType<typeof processorOf> | (new () => object)) =>
+    app.get(LazyModuleLoader).load(() => moduleOf({ providers: [provider] }))
+  await Promise.all([load(processorOf('lazy1')), load(processorOf('lazy2'))])
+  for (const queue of Object.keys(queues)) expect(await outcomeOf(queue, 1)).toMatchObject({ result: queue })
+  expect(worker).toHaveBeenCalledTimes(3)
+  class Empty {}
+  Processor('any')(Empty)
+  await expect(load(Empty)).rejects.toThrow('Empty needs either')
 })
 
 it('has the files of the example in its guide', () => {

@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import type { DynamicModule, FactoryProvider } from '@nestjs/common'
 // tidy: allow package: an optional peer dependency of the SDK's package, for this entry point only
-import { ContextIdFactory, ModuleRef, ModulesContainer } from '@nestjs/core'
+import { ContextIdFactory, LazyModuleLoader, ModuleRef, ModulesContainer } from '@nestjs/core'
 import {
   Millrace,
   MillraceError,
@@ -44,7 +44,7 @@ const WORKER = Symbol.for('millrace-client.nestjs.worker')
 const METHODS = Symbol.for('millrace-client.nestjs.methods')
 
 /**
- * Runs a worker for a provider. Its method `process(job, signal)` handles all jobs of the queue, unless it has
+ * Runs a worker for a provider or controller. Its method `process(job, signal)` handles all jobs of the queue, unless it has
  * `@Process` methods instead. The worker also calls the methods `around`, `onOutcome` and `onError`, if they exist.
  */
 export function Processor<Payload = unknown>(queue: string, options: WorkerOptions<Payload> = {}) {
@@ -82,7 +82,7 @@ export class MillraceModule {
   } {
     const workers = {
       module: WorkersModule,
-      providers: [construct(Workers, Millrace, OPTIONS, ModulesContainer)],
+      providers: [construct(Workers, Millrace, OPTIONS, ModulesContainer, LazyModuleLoader)],
     }
     const definition = {
       module: MillraceModule,
@@ -140,11 +140,19 @@ class Workers {
   readonly #client: Millrace
   readonly #options: MillraceModuleOptions
   readonly #modules: ModulesContainer
-  readonly #workers: Worker[] = []
+  /** The worker of each processor instance. */
+  readonly #workers = new Map<unknown, Worker>()
+  #isRunning = false
+  #lazyLoadCount = 0
   /** The unfinished calls of `onOutcome`, for which a worker does not wait. */
   readonly #outcomes = new Set<Promise<unknown>>()
 
-  constructor(client: Millrace, options: MillraceModuleOptions, modules: ModulesContainer) {
+  constructor(
+    client: Millrace,
+    options: MillraceModuleOptions,
+    modules: ModulesContainer,
+    loader: LazyModuleLoader,
+  ) {
     this.#client = client
     this.#options = options
     this.#modules = modules
@@ -156,25 +164,44 @@ class Workers {
     // NestJS starts the modules that are farthest from the root first, and destroys them last. It has no option for that order.
     root!.distance = Number.POSITIVE_INFINITY
     for (const module of modules.values()) if (module.metatype === WorkersModule) module.distance = -1
+    // NestJS calls no lifecycle hook for a module that is loaded lazily.
+    const load = loader.load.bind(loader)
+    loader.load = async (...values) => {
+      this.#lazyLoadCount++
+      try {
+        return await load(...values)
+      } finally {
+        this.#lazyLoadCount--
+        this.#startWorkers()
+      }
+    }
   }
 
   onApplicationBootstrap(): void {
+    this.#isRunning = true
+    this.#startWorkers()
+  }
+
+  /** Starts a worker for each processor that has none. While a module is loading, its instances are only placeholders. */
+  #startWorkers(): void {
+    if (!this.#isRunning || this.#lazyLoadCount > 0) return
     // A mistake in one processor must not leave the others running. An instance can have several tokens.
     const processors = new Map<unknown, ReturnType<typeof bindProcessor>>()
     for (const module of this.#modules.values())
-      for (const provider of module.providers.values())
-        if (!provider.isAlias && isDecorated(provider.instance))
+      for (const provider of [...module.providers.values(), ...module.controllers.values()])
+        if (!provider.isAlias && isDecorated(provider.instance) && !this.#workers.has(provider.instance))
           processors.set(provider.instance, bindProcessor(module, provider))
-    for (const { queue, handlers, options } of processors.values()) {
+    for (const [instance, { queue, handlers, options }] of processors) {
       const onOutcome = options.onOutcome && this.#tracked(options.onOutcome)
-      this.#workers.push(this.#client.jobs.worker(queue, handlers, { ...options, onOutcome }))
+      this.#workers.set(instance, this.#client.jobs.worker(queue, handlers, { ...options, onOutcome }))
     }
   }
 
   async onModuleDestroy(): Promise<void> {
+    this.#isRunning = false
     const { stopTimeoutMs: timeoutMs = DEFAULT_STOP_TIMEOUT_MS } = this.#options
     const deadline = AbortSignal.timeout(timeoutMs)
-    await Promise.all(this.#workers.map((worker) => worker.stop({ timeoutMs })))
+    await Promise.all(Array.from(this.#workers.values(), (worker) => worker.stop({ timeoutMs })))
     if (!deadline.aborted) await Promise.race([Promise.allSettled(this.#outcomes), once(deadline, 'abort')])
   }
 
