@@ -12,6 +12,15 @@ beforeEach(async () => {
   onTestFinished(() => broker.stop())
 })
 
+test('reports that a block is not enforced in shadow mode', async () => {
+  for (const command of ['set login --limit 3 --window 1d --shadow', 'check login=ann'])
+    await runCli(broker.port, `limit ${command} --http ${broker.httpUrl}`)
+  const ui = await open(broker.httpUrl, 'limits')
+  await ui.click('login')
+  await ui.act('Block', {}, ui.row('ann'))
+  await ui.see('Block saved, but not enforced in shadow mode')
+})
+
 test('creates a rate limit, sees it deny, resets and blocks a key, and deletes the limit', async () => {
   const ui = await open(broker.httpUrl, 'limits')
   await ui.see('No rate limits yet')

@@ -46,6 +46,11 @@ async function limitCheck(
   const response = await new LimitsClient(http, options).check(check).catch((error: unknown) => {
     throw withKeyHint(error, args)
   })
+  if (action === 'block' && response.allowed)
+    throw new CliError(
+      'the key is not blocked: no rate limit applies, or it is in shadow mode (see limit set --unset shadow)',
+      EXIT_FAILED,
+    )
   const isCheck = action === undefined
   await output.data(response, isCheck ? formatCheckResult(response) : formatRemaining(response))
   return response.allowed || !isCheck ? EXIT_OK : EXIT_FAILED

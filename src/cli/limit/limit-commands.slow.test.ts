@@ -103,6 +103,15 @@ describe('millrace limit', () => {
     expect(jsonOf(await cli('check per-user=ann --json'))).toMatchObject([{ allowed: false, status: 429 }])
   })
 
+  it('fails to block a key of a rate limit in shadow mode', async () => {
+    await cli('set trial --limit 2 --window 1h --shadow --domain trials')
+    const block = await cli('check trial=ann --action block --for 10m --domain trials')
+    expect([block.exitCode, block.notes.join()]).toEqual([
+      1,
+      expect.stringContaining('the key is not blocked'),
+    ])
+  })
+
   it('shows the top keys by usage and by rejections', async () => {
     const cliInDomain = (args: string) => cli(`${args} --domain top`)
     await cliInDomain('set login --limit 3 --window 1h')

@@ -81,7 +81,12 @@ function CheckResults({ results }: { readonly results: readonly BatchCheckResult
 }
 
 /** The buttons that reset and block one key of a rate limit. */
-export function KeyActions({ name, domain, limitKey: key }: LimitRef & { readonly limitKey: string }) {
+export function KeyActions({
+  name,
+  domain,
+  limitKey: key,
+  isShadow,
+}: LimitRef & { readonly limitKey: string; readonly isShadow: boolean }) {
   const shared = (action: 'reset' | 'block') => ({
     permission: ['write', 'limit', domain] as const,
     command: (values: object) => cliCommand('limit check', [`${name}=${key}`], { domain, action, ...values }),
@@ -105,10 +110,14 @@ export function KeyActions({ name, domain, limitKey: key }: LimitRef & { readonl
         label="Block"
         title={`Block ${key}`}
         variant="danger"
-        description="Denies every check for this key."
+        description={
+          isShadow
+            ? 'This rate limit is in shadow mode. Checks for this key stay allowed, and only count as denied.'
+            : 'Denies every check for this key.'
+        }
         initial={{ for: '10m' }}
         fields={({ bind }) => <TextField label="Duration" required {...bind('for')} />}
-        success="Key blocked"
+        success={isShadow ? 'Block saved, but not enforced in shadow mode' : 'Key blocked'}
       />
     </>
   )

@@ -158,7 +158,7 @@ function TopKeys({ limit, domain }: { readonly limit: LimitWithCounts; readonly 
                 current={{ key, limit: limit.limit }}
               />
             )}
-            <KeyActions name={name} domain={domain} limitKey={key} />
+            <KeyActions name={name} domain={domain} limitKey={key} isShadow={limit.shadow === true} />
           </>
         )}
       />
