@@ -24,7 +24,7 @@ export interface HttpRequest<Path = ParameterValues, Query = ParameterValues, Bo
   readonly parameters: Path
   readonly query: Query
   /**
-   * The parsed JSON body, or undefined if there is none. Validated only if the route declares a body schema.
+   * The parsed JSON body, or undefined if the route has no body schema.
    */
   readonly body: Body
   /** The request headers, by lowercase name. */
@@ -103,10 +103,11 @@ interface HttpRouteSchema {
   /** The schemas of the path parameters, by name. */
   readonly parameters?: Readonly<Record<string, JsonSchema>>
   /**
-   * The schemas of the query parameters, by name. If set, unknown parameters are rejected and missing ones
-   * get their default.
+   * The schemas of the query parameters, by name. Unknown parameters are rejected, and missing ones get
+   * their default.
    */
   readonly query?: Readonly<Record<string, JsonSchema>>
+  /** Without a schema, a request with a body other than `{}` is rejected. */
   readonly body?: JsonSchema
   /**
    * The names of body fields, at any depth, that hold opaque JSON. The handler receives their values as

@@ -24,6 +24,7 @@ async function openWithBacklog() {
   const routes = new HttpRoutes()
   routes.add({
     method: 'POST',
+    body: {},
     path: '/',
     requires: 'authentication',
     handle: ({ body }) => jsonResponse(200, body),

@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer'
-import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
+import type { IncomingMessage, ServerResponse } from 'node:http'
 import {
   type FastifyError,
   type FastifyInstance,
@@ -27,7 +27,13 @@ import {
   limitReachedResponse,
   type ProblemName,
 } from './problem.ts'
-import { coerceParameters, fastifySchemaOf, formatValidationError } from './request-validation.ts'
+import {
+  coerceParameters,
+  fastifySchemaOf,
+  formatValidationError,
+  hasEmptyBody,
+  ignoredInputError,
+} from './request-validation.ts'
 import { internalErrorResponse, SECURITY_HEADERS, sendResponse, serveRoute } from './serve-route.ts'
 
 export interface FastifyRouterOptions {
@@ -64,6 +70,7 @@ const EXCHANGE = Symbol('exchange')
 
 type RequestWithExchange = IncomingMessage & { [EXCHANGE]?: HttpExchange }
 
+const BODY_REQUIRED = 'this operation requires a JSON request body'
 const JSON_REQUIRED = 'the request body must be JSON, with the header content-type: application/json'
 const INVALID_PATH = 'the URL path is not valid percent-encoded UTF-8: write a literal % as %25'
 /**
@@ -126,9 +133,9 @@ export async function createFastifyRouter(options: FastifyRouterOptions): Promis
       preValidation(request, _reply, done) {
         request.params = coerceParameters(request.params, route.parameters)
         request.query = coerceParameters(request.query, route.query)
-        if (route.isBodyOptional === true) request.body ??= {}
-        if (route.body === undefined || request.body !== undefined) done()
-        else done(httpProblemError('bad-request', 'this operation requires a JSON request body'))
+        if (route.isBodyOptional === true || route.body === undefined) request.body ??= {}
+        const error = request.body === undefined ? BODY_REQUIRED : ignoredInputError(route, request.headers)
+        done(error === null ? undefined : httpProblemError('bad-request', error))
       },
       handler: (request, reply) => handle(route, request, reply, options),
     })
@@ -281,10 +288,6 @@ function memoryLimitResponse(): HttpResponse {
   return limitReachedResponse('too many requests are in progress', MEMORY_LIMIT_NAME)
 }
 
-function hasEmptyBody(headers: IncomingHttpHeaders): boolean {
-  return headers['transfer-encoding'] === undefined && Number(headers['content-length'] ?? 0) === 0
-}
-
 /** Returns the message for a Fastify body parsing error, or null for any other error code. */
 function bodyErrorMessage(code: string, limit: string): string | null {
   if (code === 'FST_ERR_CTP_BODY_TOO_LARGE') return `the request body exceeds the limit of ${limit}`
@@ -387,7 +390,8 @@ function invokeRoute(
     principal: authentication.principalOf(request.raw),
     clientHost: exchange.connection.slot.host,
   }
-  const sent = { url: request.url, headers: request.headers, body: request.body, rawBody: exchange.rawBody }
+  const body = route.body === undefined ? undefined : request.body
+  const sent = { url: request.url, headers: request.headers, body, rawBody: exchange.rawBody }
   const idempotency = parseIdempotencyKey(route, sent, caller.principal)
   const fence = parseFencingHeaders(route, request.headers)
   const { authorizer } = authentication.security
@@ -398,7 +402,7 @@ function invokeRoute(
     isVisible: createVisibilityCheck(authorizer, caller),
     parameters: request.params,
     query: request.query,
-    body: request.body,
+    body,
     traffic: exchange.connection.slot.account,
     flushed: () => waitForFlush(exchange),
     headers: request.headers as Record<string, string>,

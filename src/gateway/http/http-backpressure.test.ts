@@ -26,7 +26,7 @@ it.each([false, true])(
     const routes = new HttpRoutes()
     // The first response exceeds the kernel's socket buffers.
     const handle = () => jsonResponse(200, { text: 'x'.repeat(servedCount++ === 0 ? 12_000_000 : 1) })
-    routes.add({ method: 'POST', path: '/', requires: 'authentication', handle })
+    routes.add({ method: 'POST', path: '/', body: {}, requires: 'authentication', handle })
     const listener = await HttpListener.open({
       ...LISTENER_OPTIONS,
       ...common,

@@ -28,6 +28,8 @@ const ROUTES: readonly HttpRoute[] = [
   {
     method: 'POST',
     path: '/echo/:name',
+    body: {},
+    isBodyOptional: true,
     query: { a: { type: 'string' } },
     requires: 'authentication',
     handle: ({ body, parameters, query, clientHost }) =>

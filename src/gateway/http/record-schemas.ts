@@ -1,6 +1,7 @@
 import {
   arrayOf,
   eventStream,
+  exactObject,
   integer,
   number,
   OPENAPI_SCHEMA,
@@ -56,7 +57,7 @@ const CONTENT = {
   },
 } as const
 
-const HEADER = object('NewHeader', {
+const HEADER = exactObject('NewHeader', {
   properties: { key: { type: 'string' }, value: CONTENT },
   required: ['key'],
 })

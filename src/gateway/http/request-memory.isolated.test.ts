@@ -24,7 +24,7 @@ async function startListener(
   entry: ListenerAuth = NO_LISTENER_AUTH,
 ) {
   const routes = new HttpRoutes()
-  routes.add({ ...route, path: '/', requires: 'authentication' })
+  routes.add({ body: {}, isBodyOptional: true, ...route, path: '/', requires: 'authentication' })
   const admission = new AdmissionControl(systemEnvironment, {
     'endpoint.request.memory.max.bytes': 2 * USER_BYTES,
     'http.max.waiting.requests.per.user': 1,

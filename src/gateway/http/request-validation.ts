@@ -3,20 +3,39 @@ import type { HttpRoute } from '../../endpoint/http-route.ts'
 import type { JsonSchema } from '../../endpoint/json-schemas.ts'
 import { REQUIREMENT } from '../../endpoint/json-schemas.ts'
 
-/**
- * A Fastify schema that rejects all query parameters. A mutating request must not ignore them, because the
- * caller may rely on one such as `?dry_run=true`.
- */
-const EMPTY_QUERY = { querystring: { type: 'object', properties: {}, additionalProperties: false } }
+/** The body or query of an operation that reads none. The caller may rely on a field such as `dry_run` or a filter. */
+const NO_FIELDS = { type: 'object', properties: {}, additionalProperties: false }
 
 /** Returns the validation schemas of a route in Fastify's format. */
-export function fastifySchemaOf({ method, parameters, query, body }: HttpRoute): Record<string, object> {
+export function fastifySchemaOf({
+  method,
+  path,
+  parameters,
+  query,
+  body,
+}: HttpRoute): Record<string, object> {
+  // Browsers and monitoring tools add parameters of their own to pages and probes.
+  const isPage = method === 'GET' && !path.startsWith('/v1/')
   return {
     ...(parameters && { params: { type: 'object', properties: parameters } }),
-    ...(method === 'GET' ? {} : EMPTY_QUERY),
-    ...(query && { querystring: { type: 'object', properties: query, additionalProperties: false } }),
-    ...(body && { body }),
+    ...((query || !isPage) && { querystring: { ...NO_FIELDS, properties: query ?? {} } }),
+    ...(method !== 'GET' && { body: body ?? NO_FIELDS }),
   }
+}
+
+/** Returns why a request is rejected although it matches its route's schemas, or null. The route would ignore that part. */
+export function ignoredInputError(
+  { method, path, isVersioned }: HttpRoute,
+  headers: Readonly<Record<string, unknown>>,
+): string | null {
+  if (method === 'GET')
+    return hasEmptyBody(headers) ? null : `GET ${path} reads no request body: use query parameters`
+  if (isVersioned === true || (headers['if-match'] ?? headers['if-none-match']) === undefined) return null
+  return `${method} ${path} has no ETag: remove the If-Match and If-None-Match headers`
+}
+
+export function hasEmptyBody(headers: Readonly<Record<string, unknown>>): boolean {
+  return headers['transfer-encoding'] === undefined && Number(headers['content-length'] ?? 0) === 0
 }
 
 /**

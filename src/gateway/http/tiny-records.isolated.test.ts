@@ -53,6 +53,7 @@ it.each(['login', 'queue'])(
     const routes = new HttpRoutes()
     routes.add({
       method: 'POST',
+      body: {},
       path: '/',
       requires: 'authentication',
       handle: ({ body }) => jsonResponse(body === TEXT ? 200 : 400, {}),

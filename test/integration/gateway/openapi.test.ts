@@ -1,6 +1,7 @@
+import { request } from 'node:http'
 import { Ajv } from 'ajv'
 import { Ajv2020 } from 'ajv/dist/2020.js'
-import { beforeAll, describe, expect, it, vi } from 'vitest'
+import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { BUILT_IN_SERVICES } from '../../../src/broker/service-host/hosted-services.ts'
 import { HttpRoutes } from '../../../src/gateway/http/http-routes.ts'
 import { OPENAPI_TAGS } from '../../../src/gateway/http/openapi-tags.ts'
@@ -13,6 +14,7 @@ interface Schema {
   readonly format?: string
   readonly properties?: Readonly<Record<string, Schema>>
   readonly anyOf?: readonly Schema[]
+  readonly additionalProperties?: unknown
 }
 interface WithExample {
   readonly schema: object
@@ -160,4 +162,47 @@ it('has request schemas that compile, which the listener first tries when a requ
   for (const route of routes)
     for (const schema of Object.values(fastifySchemaOf(route)))
       expect(() => ajv.compile(schema as object), `${route.method} ${route.path}`).not.toThrow()
+})
+
+it('rejects unknown fields at every depth of a request body, except in the format that Envoy defines', () => {
+  const open = [...routes].flatMap(({ method, path, body }) =>
+    [...schemasIn(body, `${method} ${path}`)].filter(
+      ([, schema]) => schema.properties && schema.additionalProperties !== false && path !== '/json',
+    ),
+  )
+  expect(open.map(([path]) => path)).toEqual([])
+})
+
+it('rejects a body, a query parameter or a precondition in every operation that would ignore it', async () => {
+  const broker = await MemoryBroker.withServices(...BUILT_IN_SERVICES.map((service) => service.clone()))
+  onTestFinished(() => broker.stop())
+  // `fetch` cannot send a body with GET.
+  const send = (method: string, url: string, body: string, headers = {}) =>
+    new Promise<string>((resolve, reject) => {
+      const content = body && { 'content-type': 'application/json', 'content-length': body.length }
+      request(broker.httpUrl + url, { method, headers: { ...content, ...headers } }, async (response) =>
+        resolve(`${response.statusCode} ${Buffer.concat(await response.toArray())}`),
+      )
+        .on('error', reject)
+        .end(body)
+    })
+  // A plain route, such as /v1/me, only describes the connection and is served without validation.
+  const api = [...routes].filter(({ path, isPlain }) => path.startsWith('/v1/') && !isPlain)
+  expect(api.length).toBeGreaterThan(150)
+  for (const { method, path, body, isVersioned } of api) {
+    const { parameters } = description.paths[path.replace(/:(\w+)/g, '{$1}')]?.[method.toLowerCase()] ?? {}
+    if (parameters === undefined) continue
+    const url = path.replace(/:(\w+)/g, (_, key) =>
+      encodeURIComponent(`${parameters.find(({ name }) => name === key)!.example}`),
+    )
+    const name = `${method} ${path}`
+    if (body === undefined) {
+      expect
+        .soft(await send(method, url, '{"dry_run":true}'), name)
+        .toMatch(/^400 .*('dry_run'|reads no request body)/)
+      expect.soft(await send(method, `${url}?unheard_of=1`, ''), name).toMatch(/^400 .*'unheard_of'/)
+    }
+    if (method !== 'GET' && isVersioned !== true)
+      expect.soft(await send(method, url, '{}', { 'if-match': '"1"' }), name).toMatch(/^400 .*has no ETag/)
+  }
 })

@@ -103,7 +103,7 @@ export const SCHEMAS: Record<string, Schema> = {
   "WebhookTls": {"type":"object","properties":{"certificate":{"type":"string","maxLength":32768},"key":{"type":"string","maxLength":32768},"ca":{"type":"string","maxLength":32768}},"required":[],"additionalProperties":false},
   "CheckLevel": {"type":"object","properties":{"name":{"type":"string","pattern":"^(?!__proto)[A-Za-z0-9_-][A-Za-z0-9._-]{0,99}$"},"key":{"type":"string","maxLength":256}},"required":["name"],"additionalProperties":false},
   "Content": {"anyOf":[{"type":"string"},{"$ref":"EncodedContent"},{"type":"null"}]},
-  "NewHeader": {"type":"object","properties":{"key":{"type":"string"},"value":{"$ref":"Content"}},"required":["key"]},
+  "NewHeader": {"type":"object","properties":{"key":{"type":"string"},"value":{"$ref":"Content"}},"required":["key"],"additionalProperties":false},
   "EnvoyDescriptorLevel": {"type":"object","properties":{"key":{"type":"string","minLength":1,"maxLength":256},"value":{"type":"string","minLength":1,"maxLength":256},"wildcard":{"$ref":"EnvoyWildcard"}},"required":["key"],"additionalProperties":false},
   "Dependency": {"type":"object","properties":{"id":{"type":"string","pattern":"^[A-Za-z0-9_-][A-Za-z0-9._-]{0,199}$"},"on":{"type":"string","enum":["success","failure","completion"]}},"required":["id"],"additionalProperties":false},
   "EncodedContent": {"type":"object","properties":{"base64":{"type":"string","pattern":"^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}(?:==)?|[A-Za-z0-9+/]{3}=?)?$"},"json":{}},"minProperties":1,"maxProperties":1,"additionalProperties":false},

@@ -23,6 +23,8 @@ export function defineLinkRoute<Body>(
   return {
     ...route,
     method: 'POST',
+    // `schema` validates the body.
+    body: {},
     isUnlisted: true,
     rejectsFencing: true,
     extraPermissions: (request) => [
