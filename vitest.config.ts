@@ -42,6 +42,8 @@ const isBrowserSkipped = CHROMIUM_PATH === undefined && process.env['MILLRACE_RE
 if (isBrowserSkipped && process.argv.includes('slow*'))
   console.warn(`Skipping the web console tests. ${CHROMIUM_MISSING}.`)
 
+const TAGS = [{ name: 'gate', description: 'The tests of an SDK that .ci/run also runs without --full.' }]
+
 /** Lets V8 collect garbage less often. */
 const LARGE_HEAP = ['--min-semi-space-size=32', '--max-semi-space-size=32', '--initial-old-space-size=600']
 
@@ -65,7 +67,7 @@ class LongestFirst extends BaseSequencer {
 function project(name: string, test: TestProjectInlineConfiguration['test']): TestProjectInlineConfiguration {
   return {
     plugins: isPrecompiled ? [COMPILED_SOURCES] : [],
-    test: { name, testTimeout: 240_000, hookTimeout: 300_000, maxConcurrency: 12, ...test },
+    test: { name, testTimeout: 240_000, hookTimeout: 300_000, maxConcurrency: 12, tags: TAGS, ...test },
   }
 }
 

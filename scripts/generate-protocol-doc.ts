@@ -106,7 +106,7 @@ const javaVersion = (library: string): string =>
 
 /** The tested clients: name, version, what the tests cover, and when they run. */
 const CLIENTS = [
-  ['Java client', javaVersion('kafka-clients'), 'Produce, groups, authentication, ACLs', 'CI'],
+  ['Java client', javaVersion('kafka-clients'), 'Produce, groups, authentication, ACLs', 'Nightly'],
   [
     'kafkajs',
     pinnedVersion('package-lock.json', /"node_modules\/kafkajs": {\s+"version": "(.+?)"/),
@@ -117,16 +117,16 @@ const CLIENTS = [
     'confluent-kafka (Python)',
     CONFLUENT_KAFKA_VERSION,
     'Authentication, ACLs, drains, rolling restarts',
-    'CI',
+    'Nightly',
   ],
   [
     'confluent-kafka (Python)',
     '1.7.0, librdkafka 2.0.2',
     'Produce, groups, transactions, administration',
-    'CI',
+    'Nightly',
   ],
-  ['kafka-python', '2.0.2', 'Produce, groups, administration, authentication', 'CI'],
-  ['kcat', '1.7.1, librdkafka 2.0.2', 'Produce, groups, offset queries', 'CI'],
+  ['kafka-python', '2.0.2', 'Produce, groups, administration, authentication', 'Nightly'],
+  ['kcat', '1.7.1, librdkafka 2.0.2', 'Produce, groups, offset queries', 'Nightly'],
   ['Kafka Streams', javaVersion('kafka-streams'), 'Migration of running applications', 'Nightly'],
   ['franz-go', GO_CLIENTS['franz-go'].version, 'Groups, transactions, tiered storage', 'Nightly'],
   [

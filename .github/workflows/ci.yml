@@ -56,8 +56,8 @@ jobs:
       - run: npm run test:slow -- test/process/platforms/
       - run: npm test
 
-  full:
-    name: External clients and harnesses
+  gate:
+    name: SDKs, simulators and crashes
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:

@@ -82,7 +82,7 @@ jobs:
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: MILLRACE_FULL_SIZE=1 .ci/run
+      - run: MILLRACE_FULL_SIZE=1 .ci/run --full
       - name: Test the clients that .ci/run has installed on clusters
         run: MILLRACE_FULL_SIZE=1 MILLRACE_REQUIRE_CLIENTS=1 npx vitest run --project 'nightly-*'
 

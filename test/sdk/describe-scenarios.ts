@@ -105,7 +105,7 @@ function describeGroups(
           })
     }
 
-  describe('services', define(SERVICE_SCENARIOS))
+  describe('services', { tags: 'gate' }, define(SERVICE_SCENARIOS))
   describe('middleware', define(MIDDLEWARE_SCENARIOS))
   // The variants of an SDK share one transport.
   describe('routing', define(ROUTING_SCENARIOS, { tested: variants.slice(0, 1) }))

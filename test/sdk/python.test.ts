@@ -94,9 +94,13 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
     await run(PYTHON, ['-m', 'pip', 'install', '--quiet', '--no-compile', '.[dev]'], IN_SDK)
   })
 
-  it.each(['pytest', 'mypy', 'ruff check', 'ruff format --check'])('passes %s', async (tool) => {
-    await run('env', [...LEAN_PYTHON, '-m', ...tool.split(' ')], IN_SDK)
-  })
+  it.each(['pytest', 'mypy', 'ruff check', 'ruff format --check'])(
+    'passes %s',
+    { tags: 'gate' },
+    async (tool) => {
+      await run('env', [...LEAN_PYTHON, '-m', ...tool.split(' ')], IN_SDK)
+    },
+  )
 
   it('has a fake that accepts and rejects the same calls as a broker', async ({ onTestFinished }) => {
     const broker = await startHttpBroker()
