@@ -29,6 +29,8 @@ describe.skipIf(findVenvPython().missing)(
       async ([pool, version], test) => {
         // Celery 5.4 would select redis-py 5.3, which deadlocks if a result is garbage-collected during a subscription.
         const pinned = CELERY_PACKAGES.filter((name) => !name.startsWith('celery'))
+        // This package does not accept the newest Celery.
+        if (version === OLDEST_CELERY_VERSION) pinned.push('celery-batches==0.11')
         const bin = await installPython(`transport-${version}`, [`celery==${version}`, ...pinned, ...TOOLS])
         const { file, settings, adminAt } = await createSecurity('SASL_SSL')
         const { cluster, urls } = await createCluster(testDirectory(), settings)

@@ -5,6 +5,7 @@ import json
 import os
 import sys
 import time
+from contextlib import suppress
 from pathlib import Path
 
 from celery import Celery
@@ -73,6 +74,25 @@ def create_app(settings):
     @app.task(shared=False, name="hold_gil", acks_late=True)
     def hold_gil(seconds):
         ctypes.PyDLL(None).sleep(seconds)
+
+    @app.task(shared=False, name="secret", ignore_result=True)
+    def secret(is_failing=False):
+        if is_failing:
+            raise ValueError("out of tea")
+        return "hunter2"
+
+    @app.task(shared=False, name="needs")
+    def needs(file, value):
+        Path(file).read_text()
+        return value
+
+    with suppress(ImportError):
+        from celery_batches import Batches
+
+        @app.task(shared=False, name="batch", base=Batches, flush_every=2, flush_interval=60)
+        def batch(requests):
+            for request in requests:
+                hold(*request.args)
 
     return app
 

@@ -11,8 +11,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import httpx
 import pytest
 from celery import chord
-from celery.exceptions import TaskRevokedError
-from conftest import CONFIG, eventually
+from celery.exceptions import ChordError, TaskRevokedError
+from conftest import CONFIG, eventually, relay_of
 
 from millrace import InvalidRequestError, PayloadTooLargeError
 from millrace._session import BlockingSession
@@ -250,5 +250,100 @@ def test_purge_count_and_the_priority_order_of_redis(shop):
         assert connection.default_channel.queue_declare("celery", passive=True).message_count == 1
         with pytest.raises(connection.channel_errors):
             connection.default_channel.queue_declare("missing", passive=True)
+    due = shop.send("echo", '"eta":null', countdown=-1)
+    shop.client.jobs.enqueue(shop.prefix + "celery", {"args": [7]}, name="echo")
     assert shop.app.control.purge() == 2
-    assert shop.jobs() == []
+    assert shop.states() == ["delayed", "waiting"]
+    assert shop.jobs()[1].payload["headers"]["id"] == due.id
+
+
+def test_a_task_starts_only_after_its_acknowledgement_is_stored(shop):
+    shop.hold("running")
+    shop.hold("prefetched", is_held=False)
+    worker = shop.worker("--queues", "celery")
+    eventually(lambda: shop.starts() == ["running"] and shop.states() == ["running"] * 2)
+    os.kill(relay_of(worker), signal.SIGSTOP)
+
+    shop.let_go()
+
+    eventually(lambda: shop.states()[1] == "waiting")
+    assert shop.starts() == ["running"]
+    os.kill(relay_of(worker), signal.SIGCONT)
+    eventually(lambda: shop.states()[1] == "completed")
+    assert shop.starts() == ["running", "prefetched"]
+
+
+def test_the_timeout_of_a_queue_does_not_count_prefetched_time(shop):
+    shop.client.queues.set(shop.prefix + "celery", timeout_ms=1000)
+    shop.hold("slow")
+    shop.hold("early", is_held=False)
+    shop.hold("late", "hold_late", is_held=False)
+    shop.worker()
+    eventually(lambda: shop.states()[0] == "failed")
+
+    shop.let_go()
+
+    eventually(lambda: shop.states() == ["failed", "completed", "completed"])
+    assert [(job.error_type, job.attempt) for job in shop.jobs()] == [("JobTimeout", 1), (None, 1), (None, 1)]
+    assert sorted(shop.starts()) == ["early", "late", "slow"]
+
+
+def test_an_ignored_result_is_not_stored_and_only_a_stored_failure_expires(shop):
+    shop.send("secret")
+    shop.send("echo", 1, ignore_result=True)
+    shop.send("explode")
+    shop.send("secret", True)
+    shop.app.send_task("unknown")
+    worker = shop.worker()
+    eventually(lambda: shop.states() == ["completed"] * 2 + ["failed"] * 3)
+    results = [shop.client.jobs.get(job.queue, job.id).result for job in shop.jobs()[:2]]
+    assert results == [{"state": "SUCCESS"}] * 2
+    worker.kill()
+    shop.configure(result_backend=None)
+    shop.worker()
+    shop.send("explode", queue="celery")
+    eventually(lambda: shop.states()[5:] == ["failed"])
+
+    shop.client.queues.set(shop.prefix + "celery", retention_ms=0)
+
+    eventually(lambda: [job.name for job in shop.jobs()] == ["secret", "unknown", "explode"])
+
+
+def test_an_acknowledgement_without_an_outcome_does_not_complete_a_job(shop):
+    shop.send("echo")
+    with shop.app.connection() as connection:
+        queues = [shop.app.amqp.queues["celery"]]
+        with connection.Consumer(queues, callbacks=[lambda _, message: message.ack()]):
+            connection.drain_events(timeout=60)
+    eventually(lambda: [(job.state, job.error_type) for job in shop.jobs()] == [("cancelled", "OutcomeUnknown")])
+
+
+def test_the_jobs_of_a_batch_show_its_outcome(shop):
+    pytest.importorskip("celery_batches")
+    for label in "ab":
+        shop.hold(label, "batch", is_held=False)
+    for _ in range(2):
+        shop.send("batch", str(shop.directory / "missing" / "log"), "c")
+    shop.worker()
+    eventually(lambda: shop.states() == ["completed"] * 2 + ["failed"] * 2)
+    assert (shop.starts(), shop.jobs()[3].error_type) == (["a", "b"], "FileNotFoundError")
+
+
+def test_a_chord_continues_when_its_failed_members_are_retried(shop):
+    echo, needs, file = shop.app.tasks["echo"], shop.app.tasks["needs"], shop.directory / "file"
+    total = chord([needs.s(str(file), 0), echo.s(1), needs.s(str(file), 2) | echo.s()])(echo.s())
+    lost = chord([needs.s(str(file), 3), echo.s(4)])(echo.s())
+    shop.worker()
+    for each in (total, lost):
+        with pytest.raises((ChordError, FileNotFoundError)):
+            each.get(60)
+    eventually(lambda: sorted(shop.states()) == ["completed"] * 2 + ["failed"] * 3)
+    backend = shop.app.backend
+    backend.client.delete(*(backend.get_key_for_group(lost.parent.id, key) for key in (".j", ".s")))
+    file.touch()
+
+    for job in shop.jobs(state="failed"):
+        shop.client.jobs.retry(job.queue, job.id)
+
+    eventually(lambda: backend.get_task_meta(total.id, cache=False)["result"] == [0, 1, 2])
+    eventually(lambda: [job.error_type for job in shop.jobs(state="failed")] == ["ChordError"])

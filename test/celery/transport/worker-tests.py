@@ -57,6 +57,8 @@ def test_a_prefetched_task_does_not_start_while_the_state_of_its_lease_is_unknow
     shop.let_go()
 
     running.get(60)
+    shop.client.jobs.cancel(shop.prefix + "celery", shop.jobs()[1].id)
+    os.kill(relay_of(worker), signal.SIGCONT)
     eventually(lambda: shop.app.control.inspect(limit=1).reserved() == {"worker0@test": []})
     eventually(lambda: shop.app.control.inspect(limit=1).active() == {"worker0@test": []})
     assert shop.starts() == ["running"]

@@ -7,16 +7,16 @@ Standard input is a socket to the worker, with one JSON object per line. The fir
 and `lease`. Then the worker sends:
 
 - `{"queues": [...], "prefetch": N}`: which queues to consume, and how many unacknowledged jobs to hold.
-- `{"tag": T}`: the task was acknowledged but has not ended, so it must never start again.
+- `{"tag": T, "acknowledge": true | false}`: a slot is free for the task. Store its start, and with `true`
+  also that it must never start again.
 - `{"tag": T, "report": {...}}`: the outcome of a job.
-- `{"echo": true}`: send `{}`, which wakes the worker's event loop.
 - `{"close": true}`: exit once every job has its outcome.
 
 The relay sends:
 
 - `{"tag": T, "queue": Q, "job": {...}}`: a leased job.
 - `{"tag": T, "withdraw": "lost" | "cancelled"}`: do not start this job.
-- `{"safe_until": S}`: until this time on the monotonic clock, the other jobs may start.
+- `{"tag": T, "start": true}`: the broker has stored the start, so the task may run.
 - `{"warning": TEXT}`, or `{"error": [CLASS, DETAIL, STATUS, TYPE]}` if the worker must stop.
 """
 
@@ -52,7 +52,9 @@ from .errors import MillraceError, PermissionDeniedError, QueueNotFoundError
 FLUSH_SECONDS = 5
 _BATCH_JOBS_MAX = 1000
 # The least time between two reports, or two takes that empty a queue. A stream of tasks then forms batches.
+# A start does not linger, because a slot waits for it. Those that arrive during a request share the next one.
 _LINGER_SECONDS = 0.01
+RELEASE = {"action": "release", "safe_to_repeat": True}
 
 
 @dataclass(eq=False)
@@ -63,9 +65,13 @@ class _Lease:
     renewed_at: float
     """When the last request that extended the lease was sent."""
     report: JsonObject | None = None
-    """What the broker must learn without delay: an outcome, or an early acknowledgement."""
+    """What the broker must learn without delay: an outcome, or a start."""
     is_acknowledged: bool = False
     is_withdrawn: bool = False
+
+    @property
+    def awaits_start(self) -> bool:
+        return self.report is not None and "start" in self.report
 
 
 class _Relay(AsyncRunner):
@@ -105,16 +111,16 @@ class _Relay(AsyncRunner):
             return not self._leases and not self._takes
 
         while not has_ended():
-            oldest = now = time.monotonic()
+            now = time.monotonic()
             for lease in self._leases.values():
                 if now > lease.renewed_at + self._duration * LOST_FRACTION:
                     self._withdraw(lease, "lost")
-                else:
-                    oldest = min(oldest, lease.renewed_at)
-            self._write(safe_until=oldest + self._duration * LOST_FRACTION)
             await self._within(self._duration * RETRY_FRACTION, has_ended)
-        # The worker's jobs need not wait for their leases to expire. Its acknowledgements must arrive first.
+        # The worker's jobs need not wait for their leases to expire. Its outcomes must arrive first.
         self._consumed = []
+        for lease in self._leases.values():
+            if lease.awaits_start:
+                lease.report = RELEASE
         await self._within(FLUSH_SECONDS, lambda: not any(lease.report for lease in self._leases.values()))
         for lease in self._leases.values():
             lease.report = lease.report or {"action": "abandon"}
@@ -128,9 +134,7 @@ class _Relay(AsyncRunner):
                 self._notify()
 
     def _apply(self, command: JsonObject) -> None:
-        if "echo" in command:
-            self._write()
-        elif "close" in command:
+        if "close" in command:
             self._is_closed = True
         elif "queues" in command:
             self._consumed, self._prefetch = command["queues"], command["prefetch"] or _BATCH_JOBS_MAX
@@ -138,8 +142,10 @@ class _Relay(AsyncRunner):
                 self._known_queues.add(queue)
                 self._start_loop(self._take_jobs(queue))
         elif lease := self._leases.get(command["tag"]):
-            lease.report = command.get("report", {"action": "renew", "at_most_once": True})
-            self._acknowledge(lease)
+            start = {"action": "renew", "start": True, "at_most_once": command.get("acknowledge")}
+            lease.report = command.get("report", start)
+            if command.get("acknowledge", True):
+                self._acknowledge(lease)
 
     def _acknowledge(self, lease: _Lease) -> None:
         self._unacknowledged -= not lease.is_acknowledged
@@ -176,6 +182,7 @@ class _Relay(AsyncRunner):
             "owner": self._owner,
             "request_id": str(uuid.uuid4()),
             "lease_ms": milliseconds(self._duration),
+            "prefetch": True,
         }
         async with self._turn:
             if not (slots := min(self._free_slots(queue), _BATCH_JOBS_MAX)):
@@ -198,7 +205,7 @@ class _Relay(AsyncRunner):
             if queue in self._consumed:
                 self._write(tag=lease.tag, queue=queue, job=job)
             else:
-                self._apply({"tag": lease.tag, "report": {"action": "release", "safe_to_repeat": True}})
+                self._apply({"tag": lease.tag, "report": RELEASE})
         self._notify()
         return len(response["jobs"]) < slots
 
@@ -231,7 +238,8 @@ class _Relay(AsyncRunner):
             for (lease, report), result in zip(batch, response["results"], strict=True):
                 self._apply_status(queue, lease, report, result["status"], sent_at)
             self._notify()
-            await asyncio.sleep(sent_at + _LINGER_SECONDS - time.monotonic())
+            linger = sent_at + _LINGER_SECONDS - time.monotonic()
+            await self._within(linger, lambda: any(lease.awaits_start for lease in leases))
         del self._by_queue[queue]
 
     def _apply_status(
@@ -242,6 +250,8 @@ class _Relay(AsyncRunner):
             self._write(warning=f"the lease on job {lease.id} in queue {queue} was lost")
         elif status == "stopping":
             self._withdraw(lease, "cancelled")
+        elif lease.report is report and lease.awaits_start:
+            self._write(tag=lease.tag, start=True)
         if status == "lease-lost" or (report and report["action"] != "renew"):
             self._acknowledge(lease)
             del self._leases[lease.tag], self._by_queue[queue][lease]

@@ -224,8 +224,9 @@ function toReport(report: Validated<typeof JOB_REPORT_SCHEMA>): JobReport {
   const dropReason = action === 'complete' && (error || (result && exceededLimit(result)))
   if (dropReason) return { id, token, action, error: dropReason, progress, log }
   if (action === 'complete') return { id, token, action, result: result?.bytes.toString(), progress, log }
-  const { at_most_once: isAtMostOnce, safe_to_repeat: isSafeToRepeat } = report
-  if (action !== 'fail') return { id, token, action, delayMs, isAtMostOnce, isSafeToRepeat, progress, log }
+  const { at_most_once: isAtMostOnce, start: isStart, safe_to_repeat: isSafeToRepeat } = report
+  if (action !== 'fail')
+    return { id, token, action, delayMs, isAtMostOnce, isStart, isSafeToRepeat, progress, log }
   const errorType = report.error_type && truncateError(report.error_type, LENGTHS_MAX.errorType)
   const errorCause = report.error_cause?.slice(0, LENGTHS_MAX.errorCause)
   const errorStack = report.error_stack?.slice(0, LENGTHS_MAX.errorStack)
@@ -257,7 +258,7 @@ async function poll(
   const { request_id: retryId, owner, names, lease_ms: leaseMs, max_jobs: countMax } = next
   requireUnicode(retryId, 'request_id')
   const id = queues.newTakeId()
-  const take = { id, retryId, owner, names, leaseMs, countMax, waitMs: 0 }
+  const take = { id, retryId, owner, names, leaseMs, countMax, waitMs: 0, isPrefetch: next.prefetch }
   const withdraw = () => queues.withdraw(queue, id, request)
   const aborted = waitMs > 0 ? request.aborted : null
   aborted?.addEventListener('abort', withdraw)

@@ -355,6 +355,9 @@ export const NEXT_JOBS_SCHEMA = exactObject('NextJobsRequest', {
       'The lease duration in milliseconds. The attempt ends unless the worker renews the lease or reports the outcome within this time.',
       { minimum: 1_000, maximum: DAY_MS, default: 30_000 },
     ),
+    prefetch: boolean(
+      'If true, the jobs wait in the worker, and cannot time out until you renew them with `start`. Default: false.',
+    ),
     max_jobs: integer('The maximum number of jobs to lease. You receive fewer if their payloads are large.', {
       minimum: 1,
       maximum: BATCH_JOBS_MAX,
@@ -450,6 +453,9 @@ export const JOB_REPORT_SCHEMA = exactObject('JobReport', {
     ),
     at_most_once: boolean(
       'For `renew`: if true, the job is at-most-once from now on, whatever its retry policy. Start the work after the status `ok`.',
+    ),
+    start: boolean(
+      'For `renew`: if true, a job that was taken with `prefetch` starts, and so does its timeout.',
     ),
     progress: number("The attempt's progress in percent. A report with `progress` or `log` replaces both.", {
       minimum: 0,

@@ -62,6 +62,8 @@ export interface TakeRequest {
   /** If 0, the worker only watches: it waits until it could take a job. */
   readonly countMax: number
   readonly waitMs: number
+  /** Whether the jobs wait in the worker until it reports their start. */
+  readonly isPrefetch?: boolean | undefined
 }
 
 /** A worker's report on a job that it has leased. */
@@ -85,6 +87,8 @@ export interface JobReport extends AttemptError, AttemptProgress {
   readonly isSafeToRepeat?: boolean | undefined
   /** For `renew`: makes the job at-most-once from now on. */
   readonly isAtMostOnce?: boolean | undefined
+  /** For `renew`: a prefetched job starts, and so does its timeout. */
+  readonly isStart?: boolean | undefined
 }
 
 /**

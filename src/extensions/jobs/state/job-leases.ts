@@ -30,7 +30,7 @@ import {
   retryDelayMs,
   truncateError,
 } from './leases/attempts.ts'
-import { isHeldBy, type Lease, type LeaseIndex } from './leases/lease-index.ts'
+import { isHeldBy, type Lease, type LeaseIndex, startedLease } from './leases/lease-index.ts'
 import { RECEIPT_RETENTION_MS, RECEIPTS_MAX } from './leases/report-receipts.ts'
 import { chooseJobs, startEvents } from './limits/start-limits.ts'
 import { LEASE_BYTES, type Queue, type QueueStore } from './queue-store.ts'
@@ -163,6 +163,7 @@ export class JobLeases {
   ): Steps<ReportStatus[]> {
     const queue = this.#queues.get(name)
     if (queue === undefined) return reports.map(() => 'lease-lost')
+    yield* this.#start(queue, user, reports, context)
     const changes = new JobChanges(queue, context)
     const statuses = reports.map((report): ReportStatus => {
       const { id, token, action } = report
@@ -189,6 +190,19 @@ export class JobLeases {
     })
     yield changes.toDecision()
     return statuses
+  }
+
+  /** Replaces the leases of the prefetched jobs whose start is reported. A repeated report changes nothing. */
+  *#start(queue: Queue, user: string | null, reports: readonly JobReport[], context: ServiceContext): Steps {
+    const leases = reports.flatMap(({ id, token, isStart }) => {
+      const lease = isStart ? queue.leases.get(id) : undefined
+      if (!lease?.isPrefetched || !isHeldBy(lease, user, token)) return []
+      this.#index.confirm(lease.request)
+      return [[startedLease(lease, id, context.wallMs), [id]] as const]
+    })
+    if (leases.length === 0) return
+    const rows = encodeJobs(leases.map(([, [id]]) => queue.jobs.find(id)!))
+    yield { events: [{ kind: 'jobs', queue: queue.stored.name, rows, leases }] }
   }
 
   /** Replaces the progress of the running attempt, unless the queue has no space for it. */

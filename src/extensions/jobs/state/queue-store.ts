@@ -300,10 +300,15 @@ export class QueueStore implements ValueCapability {
   }
 
   #setLease(queue: Queue, id: string, lease: Lease): void {
-    this.#removeLease(queue, id)
+    const before = queue.leases.get(id)
+    // The start of a prefetched job changes its lease, but not its worker.
+    if (before?.token === lease.token) this.#leaseIndex.remove(id, before)
+    else {
+      this.#removeLease(queue, id)
+      queue.workers.add(lease)
+      queue.leaseSlots.of(lease.user).add(1)
+    }
     queue.leases.set(id, lease)
-    queue.workers.add(lease)
-    queue.leaseSlots.of(lease.user).add(1)
     this.#leaseIndex.add(id, lease)
   }
 

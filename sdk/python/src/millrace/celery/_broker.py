@@ -22,6 +22,7 @@ from .._request import Policy, path
 from .._services import AsyncQueues
 from .._transport import Transport
 from ..errors import ConflictError, MillraceError, NotFoundError, PermissionDeniedError, QueueNotFoundError
+from ._messages import has_eta
 
 logger = logging.getLogger("millrace.celery")
 
@@ -92,14 +93,25 @@ class Broker:
         return response["counts"]["waiting"], response["status"]["workers"]
 
     def purge(self, queue: str) -> int:
-        """Deletes the jobs that no worker holds, and returns their number."""
-        target, deleted = path("/v1/queues/{}/job-actions", queue), 0
+        """Deletes the waiting tasks, and returns their number.
+
+        It spares those with an ETA, even if they are due, because on Redis a worker holds them.
+        """
+        deleted = 0
         with suppress(QueueNotFoundError):
-            for state in _NOT_STARTED:
-                request: JsonObject = {"action": "delete", "state": state, "cursor": ""}
-                while request["cursor"] is not None:
-                    response = self.call("POST", target, request)
-                    deleted, request["cursor"] = deleted + response["changed"], response["next"]
+            deleted += self._delete_waiting(queue, search='"eta":null')
+            # Jobs from schedules and messages of protocol 1 have no such header.
+            for job in self._list("jobs", "/v1/queues/{}/jobs", queue, state="waiting"):
+                if not has_eta(job["payload"]):
+                    deleted += self._delete_waiting(queue, id=job["id"])
+        return deleted
+
+    def _delete_waiting(self, queue: str, **filters: str) -> int:
+        request: JsonObject = {"action": "delete", "state": "waiting", "cursor": "", **filters}
+        deleted = 0
+        while request["cursor"] is not None:
+            response = self.call("POST", path("/v1/queues/{}/job-actions", queue), request)
+            deleted, request["cursor"] = deleted + response["changed"], response["next"]
         return deleted
 
     def cancel_scheduled(self, task_ids: list[str]) -> Iterator[JsonObject]:
@@ -120,12 +132,15 @@ class Broker:
                     yield kombu_json.loads(kombu_json.dumps(job["payload"]))
 
     def _queues_with_backlog(self) -> Iterator[str]:
+        for queue in self._list("queues", "/v1/queues"):
+            if queue["name"].startswith(self.prefix) and any(map(queue["counts"].get, _NOT_STARTED)):
+                yield queue["name"]
+
+    def _list(self, field: str, route: str, *names: str, **query: str) -> Iterator[JsonObject]:
         cursor = None
         while True:
-            page = self.call("GET", path("/v1/queues", cursor=cursor))
-            for queue in page["queues"]:
-                if queue["name"].startswith(self.prefix) and any(map(queue["counts"].get, _NOT_STARTED)):
-                    yield queue["name"]
+            page = self.call("GET", path(route, *names, **query, cursor=cursor))
+            yield from page[field]
             if (cursor := page["next"]) is None:
                 return
 

@@ -22,6 +22,7 @@ from .._lease import LONG_POLL_SECONDS_MAX
 from .._options import ClientOptions
 from .._request import Policy
 from ..errors import InvalidRequestError, PermissionDeniedError, UnavailableError
+from . import _requests  # noqa: F401
 from ._broker import TOPICS, Broker, logger
 from ._messages import job_of
 from ._sources import Jobs, Source, Subscription

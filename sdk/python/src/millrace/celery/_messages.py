@@ -37,6 +37,15 @@ def job_of(message: JsonObject, priority: int) -> JsonObject:
     return job
 
 
+def has_eta(payload: Any) -> bool:
+    """Returns whether a job's payload is a task with an ETA or a countdown. Protocol 1 has it in the body."""
+    try:
+        message = payload["headers"] if "task" in payload["headers"] else json.loads(payload["body"])
+        return bool(message["eta"])
+    except (LookupError, TypeError, ValueError):
+        return False
+
+
 def _eta_of(headers: JsonObject) -> float:
     """Reads an ETA as a worker does, for which a time without a zone is in UTC."""
     return float(maybe_make_aware(maybe_iso8601(headers["eta"])).timestamp())

@@ -1,7 +1,6 @@
 """The two sources of messages. Each has a socket, which Celery's event loop can watch."""
 
 import json
-import math
 import os
 import socket
 import subprocess
@@ -16,13 +15,15 @@ from datetime import timedelta
 from functools import partial
 from typing import Any
 
+from celery.utils.time import maybe_iso8601
+
 from .. import errors
-from .._celery_relay import FLUSH_SECONDS
+from .._celery_relay import FLUSH_SECONDS, RELEASE
 from .._codec import JsonObject
 from .._lease import LONG_POLL_SECONDS_MAX
 from .._request import backoff, is_transient
 from ._broker import Broker, logger
-from ._delivery import RELEASE, Delivery, failure
+from ._delivery import Delivery, failure
 from ._messages import message_of
 
 _RECEIVE_BYTES = 256 * 1024
@@ -113,146 +114,149 @@ class Subscription(Source):
 
 
 class Jobs(Source):
-    """The job queues of one channel, through a relay process; see `_celery_relay`."""
+    """The job queues of one channel, through a relay process; see `_celery_relay`.
+
+    A thread reads the relay's events, because a task can wait for its start while the event loop is blocked.
+    """
 
     def __init__(self, broker: Broker, lease: float, message: Callable[[JsonObject], Any]) -> None:
         super().__init__()
         self.deliveries: dict[int, Delivery] = {}
         self._broker, self._message = broker, message
         self._consumers: dict[str, tuple[str, Callable[[Any], object]]] = {}
-        self._received: deque[JsonObject] = deque()
+        self._calls: deque[Callable[[], object]] = deque()
         # A cold shutdown runs in a signal handler, which can interrupt the holder of a lock.
-        self._lock, self._read_lock = threading.RLock(), threading.RLock()
-        self._partial_line = b""
-        self._safe_until = math.inf
+        self._lock = threading.RLock()
         self._error: Exception | None = None
-        # The timeout keeps the shared file description non-blocking.
-        self._commands = self.socket.dup()
-        self._commands.settimeout(lease)
-        with self._peer:
+        self._peer.setblocking(False)
+        self._relay, relay_input = socket.socketpair()
+        self._relay.settimeout(lease)
+        with relay_input:
             self._process = subprocess.Popen(
                 [sys.executable, "-m", "millrace._celery_relay"],
-                stdin=self._peer.fileno(),
+                stdin=relay_input.fileno(),
                 # Without a safe path, a file in the working directory could hide a standard module.
                 env={**os.environ, "PYTHONPATH": os.pathsep.join(map(str, sys.path)), "PYTHONSAFEPATH": "1"},
             )
         options = {name: _plain(value) for name, value in broker.options.items()}
         self._send(urls=broker.urls, options=options, lease=lease)
+        threading.Thread(target=self._read, name="millrace-relay", daemon=True).start()
 
     def consume(self, consumers: dict[str, Callable[[Any], object]], prefetch: int) -> None:
         """Sets the queues to consume, each with its callback. Returns the waiting tasks of the others."""
         self._consumers = {self._broker.job_queue(queue): (queue, each) for queue, each in consumers.items()}
         self._send(queues=list(self._consumers), prefetch=prefetch)
         for delivery in list(self.deliveries.values()):
-            if delivery.queue not in consumers:
+            if delivery.queue not in self._consumers:
                 delivery.withdraw()
 
     def deliver(self) -> None:
         deadline = time.monotonic() + _TURN_SECONDS
-        self._read_events()
+        with suppress(BlockingIOError):
+            self.socket.recv(_RECEIVE_BYTES)
         if self._error:
             raise self._error
-        while self._received:
-            self._deliver(**self._received.popleft())
-            if self._received and time.monotonic() > deadline:
-                return self._send(echo=True)
+        while self._calls:
+            self._calls.popleft()()
+            if self._calls and time.monotonic() > deadline:
+                return self._wake()
 
     def close(self) -> None:
         """Returns the jobs that have not started. The relay renews the others until their tasks end."""
         self.consume({}, 0)
-        self._read_events()
-        while self._received:
-            self._deliver(**self._received.popleft())
+        self._calls.clear()
         for delivery in list(self.deliveries.values()):
-            if not delivery.is_started:
-                delivery.end(RELEASE)
+            delivery.close()
         self._send(close=True)
         # In a container, the worker's exit would kill the relay before it has sent the last reports.
         with suppress(subprocess.TimeoutExpired):
             self._process.wait(0.5 if self.deliveries else FLUSH_SECONDS)
 
-    def _read_events(self) -> None:
-        """Reads all events before the next delivery, because a later one can withdraw a job."""
-        try:
-            with self._read_lock:
-                while lines := self._receive():
-                    for line in lines:
-                        self._apply(json.loads(line))
-        except (errors.UnavailableError, OSError) as error:
-            self._error = self._error or error
+    def _call_soon(self, call: Callable[[], object]) -> None:
+        """Runs a function in Celery's event loop. Any thread can call it."""
+        self._calls.append(call)
+        self._wake()
 
-    def _receive(self) -> list[bytes]:
-        try:
-            data = self.socket.recv(_RECEIVE_BYTES)
-        except BlockingIOError:
-            return []
-        if not data:
-            raise errors.UnavailableError("the process that receives this worker's tasks has ended")
-        *lines, self._partial_line = (self._partial_line + data).split(b"\n")
-        return lines
+    def _wake(self) -> None:
+        with suppress(BlockingIOError):
+            self._peer.send(b"m")
+
+    def _read(self) -> None:
+        partial_line = b""
+        while data := self._receive():
+            *lines, partial_line = (partial_line + data).split(b"\n")
+            for line in lines:
+                self._apply(json.loads(line))
+        self._fail(errors.UnavailableError("the process that receives this worker's tasks has ended"))
+
+    def _fail(self, error: Exception) -> None:
+        self._error = self._error or error
+        for delivery in list(self.deliveries.values()):
+            delivery.withdraw()
+        self._wake()
+
+    def _receive(self) -> bytes:
+        while True:
+            try:
+                return self._relay.recv(_RECEIVE_BYTES)
+            except TimeoutError:
+                continue
+            except OSError:
+                return b""
 
     def _apply(self, event: JsonObject) -> None:
-        self._safe_until = event.get("safe_until", self._safe_until)
         if "job" in event:
-            self._received.append(event)
-        elif "withdraw" in event:
-            self._withdraw(event["tag"], event["withdraw"] == "cancelled")
+            tag, queue = event["tag"], event["queue"]
+            self.deliveries[tag] = Delivery(queue, partial(self._report, tag), self._call_soon)
+            if queue in self._consumers:
+                self._call_soon(partial(self._deliver, **event))
+            else:
+                self._report(tag, report=RELEASE)
         elif "warning" in event:
             logger.warning("%s", event["warning"])
         elif "error" in event:
             name, *arguments = event["error"]
-            self._error = getattr(errors, name)(*arguments)
-
-    def _may_start(self) -> bool:
-        """Returns False if a lease may have expired unnoticed, as after a pause. Any thread can call it."""
-        # Celery's event loop reads no events while it waits for a slot, or for a broker to take a heartbeat.
-        if time.monotonic() > self._safe_until:
-            self._read_events()
-            self._send(echo=True)
-        return time.monotonic() <= self._safe_until
-
-    def _withdraw(self, tag: int, is_cancelled: bool) -> None:
-        for event in list(self._received):
-            if event["tag"] == tag:
-                event["queue"] = None
-        if (delivery := self.deliveries.get(tag)) and is_cancelled:
-            delivery.is_cancelled = True
-        elif delivery:
-            delivery.withdraw()
+            self._fail(getattr(errors, name)(*arguments))
+        elif delivery := self.deliveries.get(event["tag"]):
+            if event.get("withdraw") == "lost":
+                delivery.withdraw()
+            else:
+                delivery.decide("start" if "start" in event else "cancelled")
 
     def _deliver(self, tag: int, queue: str, job: JsonObject) -> None:
+        if not (delivery := self.deliveries.get(tag)):
+            return
         if queue not in self._consumers:
-            return self._send(tag=tag, report=RELEASE)
+            return delivery.withdraw()
         name, consume = self._consumers[queue]
         try:
             payload = message_of(job, name)
             payload["properties"]["delivery_tag"] = tag
             message = self._message(payload)
+            message.enqueued_at = maybe_iso8601(job["enqueued_at"]).timestamp()
         except Exception as error:
             logger.error("job %s in queue %s is not a Celery task: %r", job["id"], queue, error)
-            return self._send(tag=tag, report=failure(error))
-        report = partial(self._report, tag)
-        message.delivery = self.deliveries[tag] = Delivery(name, message, report, self._may_start)
+            return delivery.end(failure(error))
         try:
-            consume(message)
+            if delivery.attach(message):
+                consume(message)
         except (AttributeError, LookupError, TypeError, ValueError) as error:
             # Celery trusts the headers. A malformed message must not stop one worker after another.
-            if message.delivery.is_tracked:
+            if delivery.is_tracked:
                 raise
             logger.exception("failed to deliver job %s in queue %s", job["id"], queue)
-            message.delivery.end(failure(error))
+            delivery.end(failure(error))
 
-    def _report(self, tag: int, report: JsonObject | None) -> None:
-        if report is None:
-            return self._send(tag=tag)
-        # The delivery and its message refer to each other.
-        self.deliveries.pop(tag).message = None
-        self._send(tag=tag, report=report)
+    def _report(self, tag: int, **command: object) -> None:
+        # A concurrent withdrawal may have removed the delivery.
+        if "report" in command:
+            self.deliveries.pop(tag, None)
+        self._send(tag=tag, **command)
 
     def _send(self, **command: object) -> None:
         # If the relay has ended, `deliver` raises the error, and the leases expire.
         with self._lock, suppress(ConnectionError):
-            self._commands.sendall(json.dumps(command).encode() + b"\n")
+            self._relay.sendall(json.dumps(command).encode() + b"\n")
 
 
 def _plain(option: object) -> object:

@@ -15,6 +15,8 @@ export interface Lease {
   readonly leaseMs: number
   /** Set for an isolated job. Its worker gets no other job meanwhile. */
   readonly isExclusive?: boolean
+  /** Set until the worker reports the start of the job. Meanwhile, the attempt cannot time out. */
+  readonly isPrefetched?: boolean
   /** When the attempt started, in Unix milliseconds. */
   readonly startedMs?: number | undefined
   /** Identifies the request that took the lease, including its retries. */
@@ -24,6 +26,11 @@ export interface Lease {
 /** Returns whether a report comes from the holder of a lease. The token is no proof, because it is sequential. */
 export function isHeldBy(lease: Lease, user: string | null, token: number): boolean {
   return lease.token === token && lease.user === user
+}
+
+/** Returns the lease of a prefetched job that starts. It gets a grant of its own, from which its timeout counts. */
+export function startedLease({ isPrefetched: _, ...lease }: Lease, id: string, startedMs: number): Lease {
+  return { ...lease, startedMs, request: `start ${id}` }
 }
 
 /** The live leases that one request took. */
@@ -83,7 +90,8 @@ export class LeaseIndex {
     const { token, leaseMs, request = '' } = lease
     const grant = this.#grants.get(request) ?? { startMs: monotonicMs }
     grant.startMs ??= monotonicMs
-    const leftMs = grant.startMs + (timeoutMs ?? Number.POSITIVE_INFINITY) + TIMEOUT_GRACE_MS - monotonicMs
+    const limitMs = lease.isPrefetched || timeoutMs === undefined ? Number.POSITIVE_INFINITY : timeoutMs
+    const leftMs = grant.startMs + limitMs + TIMEOUT_GRACE_MS - monotonicMs
     const command = { kind: 'expire', queue, id, token, leaseMs, isTimeout: leftMs <= leaseMs } as const
     return expiryTimer(command, Math.max(0, Math.min(leaseMs, leftMs)))
   }

@@ -164,7 +164,16 @@ export class WorkDispatcher {
     const search = () => `${lanes.isolated} ${lanes.ordinary} ${user}`
     if (searches) searches.laneCount += queue.jobs.lanes.size
     if (searches?.limited.size && searches.limited.has(search())) return null
-    const lease = { token: this.#index.lastToken + 1, user, owner, leaseMs, startedMs, request }
+    const prefetched = take.isPrefetch && { isPrefetched: true }
+    const lease = {
+      token: this.#index.lastToken + 1,
+      user,
+      owner,
+      leaseMs,
+      startedMs,
+      request,
+      ...prefetched,
+    }
     const startCount = startCountMax(queue, startedMs)
     const allowance = new Allowance(Math.min(countMax, startCount), lanes)
     const leased = startCount > 0 ? yield* this.#jobs.lease(name, lease, allowance, context) : []
