@@ -16,6 +16,7 @@ import { clusterKeyRoute } from '../../security/cluster-key-routes.ts'
 import { sessionRoutes } from '../../security/sessions/routes.ts'
 import { loadEndpoints } from '../../state-machine/service/define-service.ts'
 import type { HttpEndpointAuth } from '../auth/http-endpoint-auth.ts'
+import { isReservedTopic } from '../metadata/internal-topics.ts'
 import type { BrokerMetrics } from '../metrics/broker-metrics.ts'
 import type { EventLoopDelayMonitor } from '../metrics/process-metrics.ts'
 import type { ResolvedSettings, ServingComponents } from './broker-components.ts'
@@ -54,6 +55,8 @@ export function brokerHttpRoutes(settings: ResolvedSettings, dependencies: Route
     return accessCheckRoutes({
       environment,
       getAuthorizer: () => auth.sessionContext.aclAuthorizer,
+      getApiKeys: () => auth.apiKeyContext?.keys,
+      isReservedTopic,
     })
   })
   routes.add(clusterKeyRoute(() => components()?.security ?? null))

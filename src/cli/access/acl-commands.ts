@@ -1,5 +1,5 @@
 import { InvalidArgumentError } from 'commander'
-import type { AccessRule } from '../../../sdk/javascript/src/generated/paths.ts'
+import type { AccessDecision, AccessRule } from '../../../sdk/javascript/src/generated/paths.ts'
 import { RESOURCE_TYPES, SERVICE_RESOURCES } from '../../extensions/service-topics-and-configs.ts'
 import { CLUSTER_RESOURCE_NAME, OPERATIONS, type Operation } from '../../model/security/access-control.ts'
 import type { AclOperation, ResourcePattern } from '../../security/acl/acl-binding.ts'
@@ -112,6 +112,7 @@ async function aclCheck(
   const resources = parseResourcePatterns(options)
   if (resources.length === 0 || resources.some(({ pattern }) => pattern === 'prefixed'))
     throw usageError('specify a resource by its exact name, such as --topic orders')
+  if (user?.startsWith('Role:')) throw usageError(`${user} sends no requests: check a user that has the role`)
   const operations = OPERATIONS.filter((each) => selected.includes(each) || selected.includes('all'))
   const subject = { ...(user !== undefined && { user: user.replace(/^User:/, '') }), ...(host && { host }) }
   const rows = []
@@ -125,7 +126,7 @@ async function aclCheck(
     columns: [
       { title: 'OPERATION', name: true, value: (row) => row.operation },
       { title: 'RESOURCE', value: (row) => `${row.type} ${row.name}` },
-      { title: 'RESULT', value: (row) => (row.allowed ? 'allowed' : 'denied') },
+      { title: 'RESULT', value: formatDecision },
       {
         title: 'REASON',
         value: ({ rule, reason = '-' }) =>
@@ -133,6 +134,11 @@ async function aclCheck(
       },
     ],
   })
+}
+
+function formatDecision({ allowed, denied_keys: keys }: AccessDecision): string {
+  if (!allowed) return 'denied'
+  return keys ? `allowed, but denied by the scope of API key ${keys.join(', ')}` : 'allowed'
 }
 
 /** Formats a resource name as it is written on the command line, with a trailing * for a prefix. */

@@ -54,10 +54,8 @@ async function apiKeyCreate(context: HttpContext, options: CreateOptions): Promi
   const variables = await brokerVariables(context)
   // A key shares its owner's quotas, memory and definitions, so it gets a user of its own (ADR 139).
   await createPresetUser(context, { user, password: randomPassword(io), acls }, async () => {
-    const key = await create(
-      user,
-      acls.map(({ type, pattern, name, operation }) => ({ type, pattern, name, operation })),
-    )
+    // Without a scope, the key follows later changes to its user's ACLs.
+    const key = await create(user, [])
     const environment: Record<string, string> = { ...variables, MILLRACE_API_KEY: key.key }
     await output.data({ ...key, environment }, formatVariables(environment))
   })

@@ -9,6 +9,7 @@ import { FakeIo } from '../../../test/support/fakes/fake-cli-io.ts'
 import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
 import { systemEnvironment } from '../../base/environment.ts'
 import { BUILT_IN_SERVICES } from '../../broker/service-host/hosted-services.ts'
+import { PRESET_NAMES, PRESETS } from '../../security/acl/presets.ts'
 import { runCli } from '../program.ts'
 
 type Variables = Readonly<Record<string, string | undefined>>
@@ -68,15 +69,71 @@ it('prints the variables with which a new user reaches all brokers, and only its
   }
 })
 
-it('gives an API key a user of its own, which the key cannot outgrow', async () => {
+it('gives an API key a user of its own, whose ACLs decide', async () => {
   const key = await variablesOf('apikey create --preset worker --prefix mail-')
   expect(Object.keys(key).sort()).toEqual(['MILLRACE_API_KEY', 'MILLRACE_CA_BASE64', 'MILLRACE_URL'])
   const [user] = /worker-\w{8}/.exec((await admin('apikey list')).out)!
-  await admin(`acl add ${user} --allow all --queue other`)
   expect((await cli(key, 'queue set mail-out')).exitCode).toBe(0)
   expect((await cli(key, 'queue set other')).notes).toContain('permission')
+  await admin(`acl add ${user} --allow all --queue other`)
+  expect((await cli(key, 'queue set other')).exitCode).toBe(0)
   await admin(`user delete ${user}`)
   expect((await cli(key, 'queue list')).notes).toContain('rejected the credentials')
+})
+
+it("names a key's scope in the error and in `acl check`, if only the scope denies a request", async () => {
+  await admin('acl add scoped --allow all --queue scoped')
+  const { id, key } = JSON.parse(
+    (await admin('apikey create --owner scoped --allow read --queue scoped --json')).out,
+  )
+  const variables = { ...(await variablesOf('apikey create --preset metrics')), MILLRACE_API_KEY: key }
+  expect((await cli(variables, 'queue set scoped')).notes).toContain("the key's scope excludes it")
+  expect((await cli(variables, 'acl check --operation alter --queue scoped')).out).toMatch(
+    /denied +key-scope/,
+  )
+  const { out } = await admin('acl check scoped --operation read,alter --queue scoped')
+  expect(out).toMatch(/read +queue scoped +allowed +User/)
+  expect(out).toContain(`allowed, but denied by the scope of API key ${id}`)
+})
+
+it('gives the answer in `acl check` that a request for a topic gets', async () => {
+  const creator = await variablesOf('user create creator --preset metrics')
+  await admin('role create creators')
+  await admin('role grant creators creator')
+  await admin('acl add Role:creators --allow create --cluster')
+  for (const variables of [creator, adminVariables])
+    for (const topic of [variables === creator ? 'by-role' : 'by-admin', '__millrace_mine']) {
+      const { allowed } = JSON.parse(
+        (await cli(variables, `acl check --operation create --topic ${topic} --json`)).out,
+      )
+      const isCreated = (await cli(variables, `topic create ${topic}`)).exitCode === 0
+      expect([allowed, isCreated], topic).toEqual(Array(2).fill(topic.startsWith('by-')))
+    }
+  expect((await admin('acl check Role:creators --cluster')).exitCode).toBe(2)
+})
+
+/** Each place that stores the arguments of tasks: the permission that reads it, and how a description names it. */
+const ARGUMENT_STORES = [
+  ['read --queue mail', /payloads and results of jobs/],
+  ['describe --schedule nightly', /payloads[^;]* in schedules/],
+  ['read --topic mail.dlq', /payloads[^;]* dead-letter topics|all data/],
+  ['read --webhook crm', /payloads[^;]* webhook attempts/],
+  ['read --topic celery.events', /payloads[^;]* topics and Redis keys of Celery|all data/],
+  ['read --key celery-task-meta-1', /payloads[^;]* topics and Redis keys of Celery/],
+  ['read --topic shop-celery.events', /sees [^;]*Celery|all data/],
+  ['read --key shop-celery-task-meta-1', /sees [^;]*Celery/],
+  ['read --topic __millrace_jobs', /all data/],
+  ['read --topic __run_messages', /all data/],
+] as const
+
+it.each(PRESET_NAMES)('lets the preset %s read only the task arguments that it describes', async (preset) => {
+  await variablesOf(`user create reader-${preset} --preset ${preset}`)
+  for (const [permission, words] of ARGUMENT_STORES) {
+    const { allowed } = JSON.parse(
+      (await admin(`acl check reader-${preset} --json --operation ${permission}`)).out,
+    )
+    expect(allowed && !words.test(PRESETS[preset].description), permission).toBe(false)
+  }
 })
 
 it('backs up a cluster with the variables of the backup preset', async () => {

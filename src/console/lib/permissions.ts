@@ -56,12 +56,7 @@ export function isAllowed(permission: Permission): boolean | undefined {
   const key = JSON.stringify(permission)
   if (!requested.has(key) && queue.push(permission) === 1) queueMicrotask(sendChecks)
   requested.add(key)
-  const decision = decisions.value.get(key)
-  const [operation, type] = permission
-  // As in Kafka, `create` on the cluster covers every topic.
-  return decision === false && operation === 'create' && type === 'topic'
-    ? isAllowed(['create', 'cluster'])
-    : decision
+  return decisions.value.get(key)
 }
 
 /**

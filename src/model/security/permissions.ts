@@ -85,5 +85,9 @@ export function permissionDeniedMessage(
   const { name: user, scope } = principal
   const identity = scope === null ? user : `this API key of user ${user}`
   const subject = principal === ANONYMOUS ? 'an unauthenticated client' : identity
-  return `${subject} does not have the '${operation}' permission on ${type} ${name}`
+  const cause =
+    scope?.includes(operation, type, name) === false
+      ? ": the key's scope excludes it, whatever the user's ACLs; use a key with a wider scope"
+      : ''
+  return `${subject} does not have the '${operation}' permission on ${type} ${name}${cause}`
 }

@@ -7,9 +7,10 @@ import {
 import { ACL_WILDCARD, type AclBinding, type ResourcePattern } from './acl-binding.ts'
 import { principalOfUser } from './pattern-acls.ts'
 
-/** Allows operations on the resources of some types. */
+/** Allows or denies operations on the resources of some types. */
 interface Grant {
-  readonly allow: readonly Operation[]
+  readonly allow?: readonly Operation[]
+  readonly deny?: readonly Operation[]
   readonly on: readonly ResourceType[]
   /** The text that the names start with. `{prefix}` stands for the user's prefix. Default: `{prefix}`. */
   readonly startsWith?: `${string}{prefix}${string}`
@@ -29,7 +30,7 @@ interface Preset {
 export const PRESETS = {
   application: {
     description:
-      'create, write and read topics, with groups and transactions; save, pause and use queues; save, use and delete schedules, rate limits, counters, webhooks and portal links; use locks, and Redis keys and channels; without a prefix, also relay and delete outboxes; cannot delete or reconfigure topics, or delete groups or queues; a shorter retention of a queue deletes its finished jobs',
+      'create, write and read topics, with groups and transactions; save, pause and use queues; save, use and delete schedules, rate limits, counters, webhooks and portal links; use locks, and Redis keys and channels; without a prefix, also relay and delete outboxes; cannot delete or reconfigure topics, or delete groups or queues; a shorter retention of a queue deletes its finished jobs; sees the payloads and results of jobs, also in schedules, dead-letter topics, webhook attempts, and the topics and Redis keys of Celery',
     acceptsPrefix: true,
     grants: [
       { allow: ['read', 'write', 'create'], on: ['topic'] },
@@ -44,7 +45,7 @@ export const PRESETS = {
   },
   worker: {
     description:
-      "run, enqueue and change jobs; save and pause queues, whose retention deletes finished jobs; view, replace and pause schedules, whatever their target; read topics, with groups; create and write Celery's topics, and use its Redis keys and channels",
+      "run, enqueue and change jobs; save and pause queues, whose retention deletes finished jobs; view, replace and pause schedules, whatever their target; read topics, with groups; create and write Celery's topics, and use its Redis keys and channels; sees the payloads and results of jobs, also in schedules, dead-letter topics, and the topics and Redis keys of Celery",
     acceptsPrefix: true,
     grants: [
       { allow: ['read', 'write', 'alter'], on: ['queue'] },
@@ -67,7 +68,7 @@ export const PRESETS = {
   },
   backup: {
     description:
-      'read all data, including password hashes and the audit log; hold back retention; report backups, which cluster health and the alerts trust; fence the cluster; end open transactions, and send other Kafka requests that are meant for brokers; protect it like an administrator',
+      'read all data, including jobs, schedules, password hashes and the audit log; hold back retention; report backups, which cluster health and the alerts trust; fence the cluster; end open transactions, and send other Kafka requests that are meant for brokers; protect it like an administrator',
     acceptsPrefix: false,
     grants: [
       { allow: ['cluster-action'], on: ['cluster'] },
@@ -82,13 +83,16 @@ export const PRESETS = {
   },
   console: {
     description:
-      'view every resource and its settings, and read records, counters, rate limit keys, webhook attempts and Redis keys; without a prefix, also view what metrics can, and broker configs and quotas; cannot change resources, or read the audit log or the jobs in a queue, but sees job payloads in schedules and dead-letter topics',
+      'view every resource and its settings, and read records, counters, rate limit keys, webhook attempts and Redis keys; without a prefix, also view what metrics can, and broker configs and quotas; cannot change resources, or read the audit log or the jobs in a queue, but sees job payloads and errors in schedules, dead-letter topics and webhook attempts; cannot read the topics celery.* or the Redis keys celery-*, but sees task arguments and results there if Celery has another prefix than the preset',
     acceptsPrefix: true,
     grants: [
       { allow: ['describe', 'describe-configs'], on: ['cluster', 'topic', 'group'] },
       { allow: ['read'], on: ['topic', 'limit', 'counter', 'webhook', 'tenant', 'key'] },
       // `read` on a queue would take its jobs, and `read` on a group would move its offsets.
       { allow: ['describe'], on: ['queue', 'schedule', 'lock', 'transactional-id'] },
+      // Celery's events, commands, replies and results have the arguments of tasks.
+      { deny: ['read'], on: ['topic'], startsWith: '{prefix}celery.' },
+      { deny: ['read'], on: ['key'], startsWith: '{prefix}celery-' },
     ],
   },
 } as const satisfies Record<string, Preset>
@@ -104,8 +108,8 @@ export function presetAcls(preset: PresetName, user: string, prefix = ''): reado
   const { acceptsPrefix, grants }: Preset = PRESETS[preset]
   precondition(acceptsPrefix || prefix === '', 'the preset accepts no prefix')
   precondition(user !== ACL_WILDCARD, 'the ACLs of the user * would apply to all users')
-  const grantee = { principal: principalOfUser(user), host: ACL_WILDCARD, permission: 'allow' } as const
-  return grants.flatMap(({ allow, on, startsWith = '{prefix}', isExact = false }) =>
+  const grantee = { principal: principalOfUser(user), host: ACL_WILDCARD }
+  return grants.flatMap(({ allow = [], deny = [], on, startsWith = '{prefix}', isExact = false }) =>
     on
       // A permission on the cluster shows the names of other teams.
       .filter((type) => type !== 'cluster' || prefix === '')
@@ -116,7 +120,10 @@ export function presetAcls(preset: PresetName, user: string, prefix = ''): reado
           isExact,
         ),
       )
-      .flatMap((pattern) => allow.map((operation) => ({ ...pattern, ...grantee, operation }))),
+      .flatMap((pattern) => [
+        ...allow.map((operation) => ({ ...pattern, ...grantee, operation, permission: 'allow' }) as const),
+        ...deny.map((operation) => ({ ...pattern, ...grantee, operation, permission: 'deny' }) as const),
+      ]),
   )
 }
 

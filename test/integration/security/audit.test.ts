@@ -56,6 +56,10 @@ it('the audit log records logins, changes and denials, without secrets', async (
   const alice = await logIn('alice')
   await logIn('alice', 'guessed')
   await createTopics(admin, ['orders'])
+  const topics = [
+    { name: 'only-validated', numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] },
+  ]
+  await admin.call('CreateTopics', 7, { topics, timeoutMs: 10_000, validateOnly: true })
   await createTopics(alice, ['mine'])
   for (let count = 0; count < 3; count++) await produce(alice, 'orders', batchOf(['v']))
   await admin.call('IncrementalAlterConfigs', 1, {

@@ -96,7 +96,11 @@ it('a scoped API key has a subset of the permissions of its owner and cannot cre
   expect((await request(key, 'GET', '/v1/topics/orders/records')).status).toBe(200)
   expect(await request(key, 'POST', '/v1/topics/orders/records', { value: 'two' })).toMatchObject({
     status: 403,
-    body: { detail: "this API key of user ann does not have the 'write' permission on topic orders" },
+    body: {
+      detail: expect.stringMatching(
+        /^this API key of user ann does not have the 'write' permission on topic orders: the key's scope/,
+      ),
+    },
   })
   expect((await request(key, 'POST', '/v1/api-keys', {})).status).toBe(403)
   expect((await request('ann', 'POST', '/v1/api-keys', { owner: 'admin' })).status).toBe(403)

@@ -557,6 +557,8 @@ export type TakeJobsRequest = {
   "names"?: (string)[]
   /** The lease duration in milliseconds. The attempt ends unless the worker renews the lease or reports the outcome within this time. */
   "leaseMs"?: number
+  /** If true, the jobs wait in the worker, and cannot time out until you renew them with `start`. Default: false. */
+  "prefetch"?: boolean
   /** The maximum number of jobs to lease. You receive fewer if their payloads are large. With 0, the request leases nothing and returns as soon as a job is `available`, so one free slot can wait for several queues. */
   "maxJobs"?: number
   /** How long to wait if no work is available, in milliseconds. */
@@ -1468,6 +1470,8 @@ export type JobReport = {
   "safeToRepeat"?: boolean
   /** For `renew`: if true, the job is at-most-once from now on, whatever its retry policy. Start the work after the status `ok`. */
   "atMostOnce"?: boolean
+  /** For `renew`: if true, a job that was taken with `prefetch` starts, and so does its timeout. */
+  "start"?: boolean
   /** The attempt's progress in percent. A report with `progress` or `log` replaces both. */
   "progress"?: number
   /** All log lines of the attempt so far, separated by line feeds. The last 4,000 characters are kept. */
@@ -1490,6 +1494,8 @@ export type NextJobsRequest = {
   "names"?: (string)[]
   /** The lease duration in milliseconds. The attempt ends unless the worker renews the lease or reports the outcome within this time. */
   "leaseMs"?: number
+  /** If true, the jobs wait in the worker, and cannot time out until you renew them with `start`. Default: false. */
+  "prefetch"?: boolean
   /** The maximum number of jobs to lease. You receive fewer if their payloads are large. */
   "maxJobs"?: number
 }

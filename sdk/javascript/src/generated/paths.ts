@@ -351,9 +351,11 @@ export type AccessChecks = {
 export type AccessDecision = {
   /** Whether the operation is allowed. */
   "allowed": boolean
-  /** What decided. `acl`: the ACL in `rule`, whose principal can be a role. `protected-topic`: the topic needs an ACL with its exact name. `default`: no ACL matched. These three require a resource name and `describe` permission on the cluster, and are otherwise omitted. */
-  "reason"?: "authorization-disabled" | "key-scope" | "super-user" | "acl" | "protected-topic" | "default"
+  /** What decided. `internal-topic`: no client may change the topic. `acl`: the ACL in `rule`, whose principal can be a role. `protected-topic`: the topic needs an ACL with its exact name. `default`: no ACL matched. The last three require a resource name and `describe` permission on the cluster, and are otherwise omitted. */
+  "reason"?: "internal-topic" | "authorization-disabled" | "key-scope" | "super-user" | "acl" | "protected-topic" | "default"
   "rule"?: AccessRule
+  /** With `user`: the API keys of the user whose scope denies this allowed operation. Omitted if there are none. */
+  "denied_keys"?: (string)[]
 }
 
 /** The results of the permission checks. */
@@ -3937,6 +3939,8 @@ export type TakeJobsRequest = {
   "names"?: (string)[]
   /** The lease duration in milliseconds. The attempt ends unless the worker renews the lease or reports the outcome within this time. */
   "lease_ms"?: number
+  /** If true, the jobs wait in the worker, and cannot time out until you renew them with `start`. Default: false. */
+  "prefetch"?: boolean
   /** The maximum number of jobs to lease. You receive fewer if their payloads are large. With 0, the request leases nothing and returns as soon as a job is `available`, so one free slot can wait for several queues. */
   "max_jobs"?: number
   /** How long to wait if no work is available, in milliseconds. */
@@ -4017,6 +4021,8 @@ export type JobReport = {
   "safe_to_repeat"?: boolean
   /** For `renew`: if true, the job is at-most-once from now on, whatever its retry policy. Start the work after the status `ok`. */
   "at_most_once"?: boolean
+  /** For `renew`: if true, a job that was taken with `prefetch` starts, and so does its timeout. */
+  "start"?: boolean
   /** The attempt's progress in percent. A report with `progress` or `log` replaces both. */
   "progress"?: number
   /** All log lines of the attempt so far, separated by line feeds. The last 4,000 characters are kept. */
@@ -4039,6 +4045,8 @@ export type NextJobsRequest = {
   "names"?: (string)[]
   /** The lease duration in milliseconds. The attempt ends unless the worker renews the lease or reports the outcome within this time. */
   "lease_ms"?: number
+  /** If true, the jobs wait in the worker, and cannot time out until you renew them with `start`. Default: false. */
+  "prefetch"?: boolean
   /** The maximum number of jobs to lease. You receive fewer if their payloads are large. */
   "max_jobs"?: number
 }

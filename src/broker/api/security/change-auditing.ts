@@ -104,7 +104,10 @@ export function withChangeAuditing<Guards extends object>(guards: Guards | null,
       // Reads the names first, because the handler may modify the request.
       const names = namesOf(request)
       const response = await guard(request, context, handler)
-      auditChange(audit, context, api, names, collectErrorCodes(response, new Set()))
+      const codes = collectErrorCodes(response, new Set())
+      // A request that only validates changes nothing, but its denial is recorded.
+      const isDryRun = 'validateOnly' in request && request.validateOnly === true
+      if (!isDryRun || isDenied(codes)) auditChange(audit, context, api, names, codes)
       if (api === 'AlterConfigs' || api === 'IncrementalAlterConfigs')
         recordAuditTopicChange(
           audit,
@@ -142,6 +145,10 @@ function recordAuditTopicChange(
   audit.recordAuditConfigChange(connection, changes)
 }
 
+function isDenied(codes: ReadonlySet<number>): boolean {
+  return [...codes].some((code) => ACCESS_DENIED_CODES.has(code))
+}
+
 function auditChange(
   audit: AuditLog,
   { connection }: RequestContext,
@@ -149,7 +156,7 @@ function auditChange(
   names: readonly (string | null)[],
   codes: ReadonlySet<number>,
 ): void {
-  const allowed = ![...codes].some((code) => ACCESS_DENIED_CODES.has(code))
+  const allowed = !isDenied(codes)
   const displayNames = truncateAuditNames(names.map((name) => name ?? '?'))
   const event = { event: 'change', api, allowed, names: displayNames } as const
   const auditEvent = codes.size === 0 ? event : { ...event, errors: [...codes].map(errorName) }

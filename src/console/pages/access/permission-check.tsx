@@ -11,6 +11,7 @@ import { describePattern, OPERATIONS, RESOURCE_TYPES, storedName } from './rules
 
 function explain({ allowed, reason }: AccessDecision): string {
   if (reason === 'super-user') return 'The user is in super.users, so ACLs do not apply.'
+  if (reason === 'internal-topic') return 'No client can change an internal topic.'
   if (reason === 'protected-topic') return 'This internal topic requires an ACL with its exact name.'
   if (reason === 'acl') return allowed ? 'This ACL allows it.' : 'This ACL denies it. Deny overrides allow.'
   return allowed
@@ -40,7 +41,8 @@ export function PermissionCheck() {
         title={`${decision.allowed ? 'Allowed' : 'Denied'}: ${operation} on ${describePattern(check)} for ${user}`}
         actions={
           !decision.allowed &&
-          !decision.rule && (
+          !decision.rule &&
+          decision.reason !== 'internal-topic' && (
             <GrantAccess
               name={user}
               preset="custom"
@@ -50,11 +52,11 @@ export function PermissionCheck() {
         }
       >
         <p>{explain(decision)}</p>
+        {decision.denied_keys && (
+          <p>The scope of these API keys denies it: {decision.denied_keys.join(', ')}.</p>
+        )}
       </Notice>
       {decision.rule && <AclTable rules={[decision.rule]} />}
-      <p class="muted small">
-        This result uses the current ACLs. The scope of an API key can restrict a client further.
-      </p>
     </>
   )
   return (
