@@ -529,7 +529,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Records were deleted before webhooks on {{ $labels.instance }} delivered them"
-          description: "A webhook is further behind than its topic's retention allows. Fix the receiver, or raise the retention."
+          description: "Undelivered records got no dead letter: a webhook has reached dead.letter.bytes.max, disk space is low, or a user deleted them. Fix the receiver, and redrive its dead letters."
       - alert: MillraceDefinitionsPaused
         expr: millrace_service_paused_definitions > 0
         for: 5m

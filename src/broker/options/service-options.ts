@@ -55,6 +55,11 @@ export function servicePartitionCounts(entries: readonly string[], processCount 
 
 /** The broker options for the built-in services: partition counts, memory limits, and recovery from truncated logs. */
 export const serviceOptions = millraceOnly({
+  'dead.letter.bytes.max': long(
+    '1073741824',
+    "Maximum size of one webhook's pending dead letters, in bytes. All webhooks of a tenant may have four times as much. At the limit, the webhook is disabled, and retention deletes its undelivered records without a dead letter. `millrace cluster health` warns at 80%, and about each dead-letter topic that has a larger partition and no retention of its own.",
+    { min: 1_024, dynamic: true },
+  ),
   'service.accept.state.loss': list(
     '',
     'Truncated service logs that may start with the state that remains, each as TOPIC:PARTITION:OFFSET. Copy the value from `millrace cluster health`. The state in the missing records is lost. An entry has no effect on a later truncation.',

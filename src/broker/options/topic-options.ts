@@ -194,7 +194,7 @@ export const topicOptions = {
   ),
   'retention.ms': long(
     '604800000',
-    'Age after which a segment is deleted, in milliseconds. -1 means no limit.',
+    'Age after which a segment is deleted, in milliseconds. -1 means no limit. A dead-letter topic keeps its pending records unless you set this config on the topic.',
     {
       min: -1,
       brokerSynonyms: {

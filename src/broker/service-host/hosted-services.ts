@@ -52,7 +52,6 @@ import {
 import { linkOf } from '../metadata/links.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { storedPartitionCount } from '../metadata/planning/service-partitions.ts'
-import type { BrokerOptions } from '../options/broker-options.ts'
 import { servicePartitionCounts } from '../options/service-options.ts'
 import { recordRulesFor } from '../options/service-record-rules.ts'
 import { enabledSourceOptions } from '../options/service-topic-configs.ts'
@@ -61,6 +60,7 @@ import type { LocalTopics } from '../partition/local-topics.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ServiceHooks } from '../partition/service-hooks.ts'
+import { type DeadLetterDependencies, DeadLetterRetentionGuard } from './dead-letter-retention-guard.ts'
 import { SourceRemovalGuard } from './drain-input-on-config-removal.ts'
 import type { EffectWriter } from './effect-writer.ts'
 import { registerKeySearch } from './key-index.ts'
@@ -94,8 +94,7 @@ interface ErasedInputs {
 }
 
 /** The broker components that the built-in services depend on. */
-interface HostedServicesDependencies extends SourceDependencies, LeaderRouting {
-  readonly options: BrokerOptions
+interface HostedServicesDependencies extends DeadLetterDependencies {
   readonly localTopics: LocalTopics
   readonly security: BrokerSecurity
   readonly effects: EffectWriter
@@ -136,6 +135,7 @@ export class HostedServices implements ServiceHooks {
   readonly #sourceRetentionGuards: SourceRetentionGuard[] = []
   /** One retention guard for each service whose workers read topics directly. */
   readonly #workerRetentionGuards: WorkerRetentionGuard[] = []
+  readonly #deadLetterGuard: DeadLetterRetentionGuard
   readonly #timers: TimerService
   readonly #queries: Omit<SourceTopics, 'find'>
   readonly #records: RecordLookup
@@ -168,6 +168,7 @@ export class HostedServices implements ServiceHooks {
       ...registerSourceQueries(dependencies),
       findByKeys: registerKeySearch(dependencies, indexBytesMax),
     }
+    this.#deadLetterGuard = new DeadLetterRetentionGuard(dependencies, this.#queries.endOf)
     this.#records = new RecordLookup(dependencies)
     this.#queryLinkStatus = registerLeaderQuery(
       dependencies,
@@ -259,7 +260,10 @@ export class HostedServices implements ServiceHooks {
         this.#truncationMonitor.isLossAccepted(service.name, partition, startOffset),
       restoredTerm: () => metadata.image.lastIssued.restoredTerm,
       timerService: this.#timers,
-      lookups: this.#records.forService(service, partitionCount),
+      lookups: {
+        ...this.#records.forService(service, partitionCount),
+        deadLetterTopics: this.#deadLetterGuard,
+      },
       lockTokensOf: (lock) => this.tokensOf(lock),
       sender,
       keyring: dependencies.keyring,
@@ -341,6 +345,7 @@ export class HostedServices implements ServiceHooks {
 
   *healthWarnings(): Iterable<ResourceWarning | null> {
     for (const { status } of this.hosts.values()) yield* status.healthWarnings()
+    yield* this.#deadLetterGuard.healthWarnings()
   }
 
   async localOutboxes(): Promise<readonly OutboxSnapshot[] | null | undefined> {
@@ -353,7 +358,7 @@ export class HostedServices implements ServiceHooks {
   }
 
   firstNeededOffset(partition: Partition): Promise<number> | null {
-    const guards = [...this.#sourceRetentionGuards, ...this.#workerRetentionGuards]
+    const guards = [...this.#sourceRetentionGuards, ...this.#workerRetentionGuards, this.#deadLetterGuard]
     return lowestOffset(guards.map((guard) => guard.firstNeededOffset(partition)))
   }
 

@@ -2,6 +2,7 @@ import { rethrowAssertion } from '../../base/assert.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { type Infer, integerInRange, listOf, objectOf, optional } from '../../base/peer-schemas.ts'
+import { DEAD_LETTER_TOPIC_NAME } from '../../model/formats/dead-letter-topics.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { contentBytes, decodedBytes } from '../../protocol/record-fields.ts'
 import type { RecordCursor } from '../../protocol/records.ts'
@@ -82,14 +83,14 @@ export class RecordLookup {
         return topic === undefined ? null : sourceConfigOf(topic.configs)
       },
       passBarrier: () => this.#metadata.barrier.passOrUseLocal(),
-      createTopic: (name) => {
+      createTopic: (name, isForDeadLetters = false) => {
         const nextMs = this.#nextCreateAttemptMs.get(name) ?? 0
         if (this.#environment.monotonicMs() < nextMs || this.#metadata.image.topics.has(name)) return
         this.#nextCreateAttemptMs.set(name, Number.POSITIVE_INFINITY)
         const topicSpec = name === sources?.copiesTopic ? serviceTopicSpec(name, partitionCount) : undefined
         const creation = isInternalTopic(name)
           ? this.#metadata.ensureInternalTopic(name, topicSpec).then((topic) => topic && 0)
-          : this.#createTopic(name)
+          : this.#createTopic(name, isForDeadLetters)
         void creation.then((retryMs) => {
           const retryAtMs = this.#environment.monotonicMs() + (retryMs ?? UNAVAILABLE_RETRY_MS)
           if (retryMs === 0) this.#nextCreateAttemptMs.delete(name)
@@ -103,8 +104,11 @@ export class RecordLookup {
    * Creates a topic with the broker defaults. Resolves to 0 on success, to the retry delay in milliseconds on
    * failure, or to null if the controller is unavailable.
    */
-  async #createTopic(name: string): Promise<number | null> {
-    const outcome = await this.#metadata.createTopics([automaticTopicCreation(name)], false)
+  async #createTopic(name: string, isForDeadLetters: boolean): Promise<number | null> {
+    // `DeadLetterRetentionGuard` protects a topic that has a conventional name.
+    const needsConfig = isForDeadLetters && !DEAD_LETTER_TOPIC_NAME.test(name)
+    const configs = needsConfig ? ([['retention.ms', '-1']] as const) : []
+    const outcome = await this.#metadata.createTopics([{ ...automaticTopicCreation(name), configs }], false)
     if ('rejected' in outcome) return null
     const { errorCode, message: reason } = outcome.topics[0]!
     if (reason === null) return 0

@@ -1,11 +1,13 @@
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { ManualEnvironment } from '../../base/environment.ts'
+import type { SourceStart } from '../../state-machine/service/adapter/adapter-command.ts'
 import type { Partition } from '../partition/partition.ts'
 import { WorkerRetentionGuard } from './worker-retention-guard.ts'
 
 /** Stubs a partition whose retention would delete up to offset 90, or up to 40 with doubled retention. */
 function createFixture(neededOffset: number | null, { isLed = true, topic = 'orders' } = {}) {
-  const service = { partitionCount: 6, neededByAny: async () => neededOffset }
+  const neededByAny = vi.fn(async () => neededOffset)
+  const service = { partitionCount: 6, neededByAny }
   const partition = {
     topic,
     replica: { isReadyLeader: isLed },
@@ -17,6 +19,7 @@ function createFixture(neededOffset: number | null, { isLed = true, topic = 'ord
   const guard = new WorkerRetentionGuard(service, new ManualEnvironment())
   return {
     partition,
+    neededByAny,
     from: () => guard.firstNeededOffset(partition as unknown as Partition),
   }
 }
@@ -26,10 +29,16 @@ it('retention keeps records that workers have not processed', async () => {
   expect(await createFixture(Number.POSITIVE_INFINITY).from()).toBe(Number.POSITIVE_INFINITY)
 })
 
-it('retention is at most doubled, even if worker progress is unknown', async () => {
-  expect(await createFixture(10).from()).toBe(40)
-  expect(await createFixture(null).from()).toBe(40)
-})
+it.each([10, null])(
+  'at twice the retention, records wait for their dead letters unless the disk is nearly full (%s)',
+  async (offset) => {
+    const { partition, neededByAny, from } = createFixture(offset)
+    expect(await from()).toBe(offset ?? 0)
+    expect(neededByAny).toHaveBeenLastCalledWith(expect.objectContaining({ desiredStartOffset: 40 }))
+    partition.isRetentionUrgent = true
+    expect(await from()).toBe(40)
+  },
+)
 
 it('a follower leaves the log start offset to its leader', async () => {
   expect(await createFixture(70, { isLed: false }).from()).toBe(0)
@@ -46,7 +55,9 @@ it('retention keeps the records of a paused webhook until a day after it resumes
   let pausedFrom = 10
   const service = {
     partitionCount: 6,
-    neededByAny: async ({ isPausedOnly }: { isPausedOnly?: boolean }) => (isPausedOnly ? pausedFrom : 10),
+    // The worker dead-letters the records before `desiredStartOffset` at once.
+    neededByAny: async ({ isPausedOnly, desiredStartOffset }: SourceStart) =>
+      isPausedOnly ? pausedFrom : Math.max(10, desiredStartOffset),
   }
   const environment = new ManualEnvironment()
   const stub = createFixture(10).partition
@@ -69,9 +80,10 @@ it('retention keeps the scheduled calls of a paused webhook', async () => {
   expect(await guard.firstNeededOffset(partition as unknown as Partition)).toBe(10)
 })
 
-it('the size limit deletes undelivered calls only if the disk is nearly full', async () => {
-  const { partition, from } = createFixture(10, { topic: '__webhook_calls' })
-  expect(await from()).toBe(20)
+it('the size limit expires undelivered calls only if the disk is nearly full', async () => {
+  const { partition, neededByAny, from } = createFixture(10, { topic: '__webhook_calls' })
+  await from()
+  expect(neededByAny).toHaveBeenLastCalledWith(expect.objectContaining({ desiredStartOffset: 20 }))
   partition.isRetentionUrgent = true
   expect(await from()).toBe(40)
 })

@@ -7,8 +7,8 @@ import { isInternalTopic } from '../metadata/internal-topics.ts'
 import type { Partition } from '../partition/partition.ts'
 
 /**
- * Records that a worker has not processed are kept for up to this multiple of the topic's retention time and
- * size.
+ * A worker may process a record until this multiple of the topic's retention time or size. Then it must
+ * dead-letter the record.
  */
 const RETENTION_MULTIPLIER = 2
 /**
@@ -20,9 +20,9 @@ const CATCH_UP_GRACE_MS = 24 * 3_600_000
 /**
  * Delays the deletion of records that a service's workers, such as webhook delivery, have not processed yet.
  *
- * Records are kept for up to twice the topic's retention time and size. After that they are deleted, and the
- * workers report the gap. If a definition is paused because its owner is missing a permission, the only limit
- * is disk space (ADR 45).
+ * At twice the topic's retention time or size, the guard tells the workers to dead-letter them, and a later
+ * retention check deletes them. A definition whose owner is missing a permission may not copy records (ADR 45),
+ * and an unavailable service cannot. Their records stay until disk space is low, and the workers report the gap.
  */
 export class WorkerRetentionGuard {
   readonly #service: Pick<InputClient, 'neededByAny' | 'partitionCount'>
@@ -57,17 +57,16 @@ export class WorkerRetentionGuard {
     if (desiredStartOffset === partition.startOffset) return null
     if (!replica.isReadyLeader) return Promise.resolve(0)
     // All users share a calls topic, so one user's calls must not displace the undelivered ones of another.
-    const startOffsetMin =
+    const expiredOffset =
       isInternalTopic(topic) && !partition.isRetentionUrgent
         ? partition.startOffsetAfterTimeLimit(nowMs, RETENTION_MULTIPLIER)
         : partition.startOffsetAfterRetention(nowMs, RETENTION_MULTIPLIER)
     const source = { topicId, partition: index }
     const query = { source, startOffset: partition.startOffset, desiredStartOffset, isFormer: true }
-    return this.#service.neededByAny(query).then(async (result) => {
-      const neededOffset = result ?? 0
-      const isNeededByPaused =
-        neededOffset < desiredStartOffset && (await this.#isNeededByPausedDefinition(partition, query))
-      return isNeededByPaused ? neededOffset : Math.max(neededOffset, startOffsetMin)
+    return this.#isNeededByPausedDefinition(partition, query).then(async (isNeededByPaused) => {
+      const deadLetterEnd = isNeededByPaused ? query.startOffset : expiredOffset
+      const neededOffset = await this.#service.neededByAny({ ...query, desiredStartOffset: deadLetterEnd })
+      return Math.max(neededOffset ?? 0, partition.isRetentionUrgent ? expiredOffset : 0)
     })
   }
 

@@ -62,11 +62,26 @@ function formatWebhook({ id, state, secrets, tls, ...definition }: Webhook): str
       ...(until === null ? [] : [`until ${until}`]),
     ].join(' '),
   )
-  const fields = { ...definition, tls: tls && Object.keys(tls), secrets: secretSummaries, ...state }
+  const fields = {
+    ...definition,
+    tls: tls && Object.keys(tls),
+    secrets: secretSummaries,
+    ...state,
+    missed: formatMissed(state),
+  }
   const shown = Object.entries(fields)
     .filter(([, value]) => value !== null && value !== undefined && String(value) !== '')
     .map(([name, value]) => [name, isStringList(value) ? value.join(', ') : value])
   return formatFields(id, Object.fromEntries(shown))
+}
+
+function formatMissed({ missed }: Webhook['state']): string[] {
+  if (missed === undefined) return []
+  const { count, first_at: first, last_at: last, unread } = missed
+  return [
+    ...(count === 0 ? [] : [`${count} without a dead letter, from ${first} to ${last}`]),
+    ...(unread === 0 ? [] : [`up to ${unread} deleted unread`]),
+  ]
 }
 
 function isStringList(value: unknown): value is string[] {
@@ -150,8 +165,10 @@ function toRow(event: WebhookAttempt) {
   const source = `${event.topic}/${event.partition}`
   if (type === 'breaker') return { at, state: `circuit breaker ${state}` }
   if (type === 'disabled') return { at, state: type, response: event.reason }
-  if (type === 'missed')
-    return { at, source, state: type, response: `${event.count} deleted before delivery` }
+  if (type === 'missed') {
+    const range = event.offset === undefined ? '' : `@${event.offset}-${event.last_offset}`
+    return { at, source: source + range, state: type, response: `${event.count} deleted before delivery` }
+  }
   const response = event.status ?? event.error
   const duration = formatDuration(event.duration_ms ?? 0)
   return { at, message, source: `${source}@${event.offset}`, attempt, state, response, duration }

@@ -6,6 +6,7 @@ import { Card, Page } from '../ui/layout.tsx'
 import { Badge, Loaded, Notice } from '../ui/status.tsx'
 import { Code, Time } from '../ui/values.tsx'
 import { explainFailure, isFailure } from '../webhooks/explain-failure.ts'
+import { MissedNotice } from '../webhooks/missed-notice.tsx'
 import { Deliveries } from './deliveries.tsx'
 import {
   DeleteEndpoint,
@@ -21,6 +22,10 @@ const STOP_REASONS = {
   paused: ['Delivery is paused', 'New events wait until you resume the endpoint.'],
   gone: ['Disabled after an HTTP 410 (Gone) response', 'Correct the URL, then resume the endpoint.'],
   failing: ['Disabled after failing for too long', 'Fix the receiver, then resume the endpoint.'],
+  dead_letters_full: [
+    'Disabled because too many events are undelivered',
+    'Fix the receiver, resume the endpoint, then replay the failures.',
+  ],
   unavailable: ['Delivery is on hold', 'The cause is not your receiver. Contact support if this continues.'],
 } as const
 
@@ -76,6 +81,7 @@ export function EndpointPage({ id, link }: { readonly id: string; readonly link:
                 {STOP_REASONS[endpoint.reason][1]}
               </Notice>
             )}
+            {endpoint.missed && <MissedNotice missed={endpoint.missed} />}
             {endpoint.failing_since && <LatestFailure endpoint={endpoint} />}
             <div class="columns">
               <Card title="Event types">

@@ -1,6 +1,7 @@
 import { signal } from '@preact/signals'
 import { createClient, HttpProblemError } from '../../../sdk/javascript/src/client.ts'
 import { type Query, useQuery } from '../lib/use-query.ts'
+import type { Missed } from '../webhooks/missed-notice.tsx'
 import { TOKEN } from './link.ts'
 
 /** The tenant and the limits of the link that opened the portal. */
@@ -20,8 +21,9 @@ export interface Endpoint {
   /** The subscribed event types. Empty means all. */
   readonly event_types: readonly string[]
   readonly status: 'active' | 'paused' | 'disabled'
-  readonly reason: 'paused' | 'gone' | 'failing' | 'unavailable' | null
+  readonly reason: 'paused' | 'gone' | 'failing' | 'dead_letters_full' | 'unavailable' | null
   readonly failing_since: string | null
+  readonly missed: Missed | null
   /** The messages that wait to be sent or retried. More may wait that the server has not read yet. Null if unknown. */
   readonly waiting: number | null
   /** When the last rotated secret stops signing. Null if only the current secret signs. */

@@ -16,6 +16,7 @@ const ERRORS: Readonly<Record<string, Explanation>> = {
   timeout: ['The receiver did not respond in time', 'Raise the timeout, or lower the concurrency.'],
   tls_error: ['The TLS handshake failed', "Check the receiver's certificate, or add its CA to the webhook."],
   overloaded: ['The broker had no free connection', 'Lower the concurrency of slow webhooks.'],
+  expired: ["The record outlasted its topic's retention", 'Fix the receiver, then redrive the dead letters.'],
   parked_full: ['The retry queue was full', 'Fix the failing records, or raise the retry queue size.'],
 }
 
@@ -25,6 +26,7 @@ const CUSTOMER_ERRORS: Readonly<Record<string, Explanation>> = {
   timeout: ['The receiver did not respond in time', 'Respond first, and process the event afterwards.'],
   tls_error: ['The TLS handshake failed', 'Use a valid certificate from a public authority.'],
   overloaded: ['The request was not sent', 'The sender was busy. Your receiver needs no change.'],
+  expired: ['The message waited for too long', 'Fix the receiver, then replay the failures.'],
   parked_full: ['Too many messages were waiting for a retry', 'Fix the receiver, then replay the failures.'],
 }
 

@@ -1,4 +1,5 @@
 import { countBy } from '../../base/collections.ts'
+import { DEAD_LETTER_TOPIC_NAME, redriveGroupId } from '../../model/formats/dead-letter-topics.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { findTopic } from '../admin/topic-admin.ts'
 import type { Cluster } from '../cluster.ts'
@@ -20,19 +21,9 @@ export interface DeadLetterPartition extends TopicPartition {
   readonly redriven: RedrivenOffsets
 }
 
-/** Matches conventional dead-letter topic names: orders.dlq, orders-dlq, orders.DLT, orders-dlt, dlq.orders. */
-export const DEAD_LETTER_TOPIC_NAME = /^dlq\.|[.-](?:dlq|dlt)$/i
 /** The number of newest records whose failure reasons a summary counts. */
 const SAMPLE_SIZE = 100
 const SAMPLE_BYTES_MAX = 2 * 1024 * 1024
-
-/**
- * Returns the ID of the consumer group whose committed offsets track the redrive progress of a dead-letter
- * topic.
- */
-export function redriveGroupId(topic: string): string {
-  return `${topic}.redrive`
-}
 
 /** Returns whether a topic has a conventional dead-letter name, or its newest record is a dead letter. */
 export async function isDeadLetterTopic(scan: Scanner, topic: string): Promise<boolean> {

@@ -1,6 +1,7 @@
 import { addTo } from '../../base/collections.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { sleep } from '../../base/timing.ts'
+import { redriveGroupId } from '../../model/formats/dead-letter-topics.ts'
 import { findTopic } from '../admin/topic-admin.ts'
 import { ClientError, ignoreClientError, isKafkaError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
@@ -22,7 +23,6 @@ import {
   describeDeadLetterPartitions,
   fetchRedriveProgress,
   impliedDestinations,
-  redriveGroupId,
 } from './dead-letter-topic.ts'
 import { DeadLetterVerifier } from './dead-letter-verifier.ts'
 import { readOriginalRecord } from './original-record.ts'

@@ -371,6 +371,11 @@ export interface RetentionCapability<Event> {
    * none. See also `SourceStart.isPausedOnly`.
    */
   neededFrom(source: PartitionId, startOffset: number, isPausedOnly?: boolean): number
+  /**
+   * Called if the records before `offset` have expired, but the machine still needs some. Its worker should
+   * dead-letter those that it has not processed.
+   */
+  expire?(source: PartitionId, offset: number): void
   readonly references?: RecordReferences<Event>
 }
 

@@ -287,7 +287,8 @@ it('does not copy a record to the dead letter topic if it is too large for one d
   const deadLetters = fixture.effects.filter(({ target }) => target === id).flatMap(({ records }) => records)
   expect(deadLetters.map(({ value }) => value!.length / 1_000_000)).toEqual([5, 1, 5, 1])
   const attempts = fixture.effects.flatMap(({ records }) => records).filter(({ key }) => String(key) === 'a')
-  expect(attempts).toHaveLength(6)
+  const types = attempts.map(({ value }) => JSON.parse(String(value)).type)
+  expect(types.toSorted()).toEqual([...Array(6).fill('attempt'), 'missed'])
 })
 
 it('delivers or dead-letters every record once and in order under random faults', async () => {

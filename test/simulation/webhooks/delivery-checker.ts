@@ -143,7 +143,7 @@ export class Subscriber {
     for (const earlier of log.records) {
       if (earlier.offset >= record.offset) return
       if (ordering === 'key' && earlier.key?.equals(record.key!) !== true) continue
-      if (!this.needs(log, earlier) || earlier.offset < log.startOffset) continue
+      if (!this.needs(log, earlier) || earlier.offset < Math.max(log.startOffset, log.expiredOffset)) continue
       if (!this.#deliveryOf(partitionKey(log.id), earlier.offset).isFinished)
         reportViolation(`sent before offset ${earlier.offset} finished`)
     }
@@ -229,12 +229,15 @@ export class Subscriber {
   /** Validates and records a committed dead letter. */
   onDeadLetter(source: string, offset: number): void {
     const delivery = this.#deliveryOf(source, offset)
+    const mayBeEarly =
+      this.#deadLettersWhenFull ||
+      offset < (this.#context.findLog(source)?.expiredOffset ?? Number.POSITIVE_INFINITY)
     // The dead letter belongs to a deleted webhook with the same ID.
-    if (delivery.failures === 0 && !this.#deadLettersWhenFull) return
+    if (delivery.failures === 0 && !mayBeEarly) return
     const reportViolation = (message: string): void =>
       this.#context.reportViolation(`${this.id}: ${message} (${source}/${offset})`)
     if (delivery.deadLetterCount > 0 && delivery.replayedMs === 0) reportViolation('dead-lettered twice')
-    if (delivery.failures <= RETRY_DELAYS_MS.length && !this.#deadLettersWhenFull)
+    if (delivery.failures <= RETRY_DELAYS_MS.length && !mayBeEarly)
       reportViolation(`dead-lettered after only ${delivery.failures} failures`)
     delivery.deadLetterCount++
     delivery.isCommitted = true

@@ -93,9 +93,15 @@ export const MUTANTS: readonly Mutant[] = [
     'void (firstOffset',
   ),
   mutant(
+    'expired deliveries are dropped without a dead letter',
+    DISPATCHER,
+    "void this.#deadLetterQueue(expired, 'expired')",
+    'for (const delivery of expired) this.#finish(delivery)',
+  ),
+  mutant(
     'one full webhook blocks a shared scan',
     SCAN,
-    'if (fullCount < size && (fullCount * 2 <= size || nowMs >= deadlineMs))',
+    'if (fullCount < size && (isMinority || nowMs >= deadlineMs))',
     'if (false)',
   ),
   mutant(

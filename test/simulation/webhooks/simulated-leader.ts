@@ -62,6 +62,7 @@ export class SimulatedLeader {
   machine = new WebhookMachine()
   /** Creates the memory pools of the next leader. */
   openMemory = unlimitedMemory
+  featureLevel = RELEASE_LEVEL_MAX
   process: SimulatedProcess
   /** If set, every command from the worker is rejected with this reason. */
   rejection: Rejection | null = null
@@ -199,7 +200,7 @@ export class SimulatedLeader {
     return {
       wallMs: this.process.wallMs(),
       monotonicMs: this.process.monotonicMs(),
-      featureLevel: RELEASE_LEVEL_MAX,
+      featureLevel: this.featureLevel,
       uniqueId: () => String(this.#random.next()),
       random: this.#random.next,
       routeOf: (topic, record) => this.#routeOf(topic, record),

@@ -17,6 +17,7 @@ const ACTIONS: readonly WeightedAction[] = [
   [2, rejectCommands],
   [1, stallCommits],
   [1, applyRetention],
+  [1, expireRecords],
   [1, growTopic],
   [1, createTopic],
   [0.3, deleteTopic],
@@ -114,6 +115,15 @@ function applyRetention({ random, topics }: DeliverySimulation): void {
   const logs = [...topics.byName.values()].flatMap(({ logs }) => logs)
   const log = random.pick(logs)
   log.startOffset = Math.max(log.startOffset, log.endOffset - random.below(10))
+}
+
+/** Tells the webhooks to dead-letter their records before a recent offset. */
+function expireRecords(simulation: DeliverySimulation): void {
+  const { random, topics, leader } = simulation
+  const [log] = topics.logsOf(random.pick(['orders', 'bills', 'mails'])).slice(-1 - random.below(3))
+  if (log === undefined || !leader.hasLeader) return
+  log.expiredOffset = Math.max(log.expiredOffset, log.endOffset - random.below(10))
+  leader.machine.expire(log.id, log.expiredOffset)
 }
 
 function growTopic(simulation: DeliverySimulation): void {

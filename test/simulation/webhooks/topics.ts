@@ -1,8 +1,8 @@
 import type { Uuid } from '../../../src/base/uuid.ts'
 import type { StoredRecord } from '../../../src/protocol/records.ts'
+import type { AuthorizedLookups } from '../../../src/state-machine/service/input/authorized-topics.ts'
 import type {
   FoundRecords,
-  RecordLookups,
   SourcePage,
   SourceTopic,
   SourceTopics,
@@ -21,6 +21,8 @@ export class Log {
   readonly records: StoredRecord[] = []
   startOffset = 0
   endOffset = 0
+  /** The offset before which webhooks were told to dead-letter their records. */
+  expiredOffset = 0
   readonly waiters = new Set<() => void>()
 
   constructor(id: PartitionId, topic: string) {
@@ -56,6 +58,9 @@ export class Topics {
   isFull = false
   /** While true, `byName` may lack topics, and read barriers fail. */
   isStale = false
+  deadLetterBytesMax = Number.POSITIVE_INFINITY
+  /** The age of the oldest pending record of every dead-letter topic. */
+  pendingAgeMs = Number.POSITIVE_INFINITY
   faults: TopicFaults
   readonly #random: Random
   #createdCount = 0
@@ -91,7 +96,7 @@ export class Topics {
    */
   portsFor(process: SimulatedProcess): {
     readonly sourceTopics: SourceTopics
-    readonly lookups: RecordLookups
+    readonly lookups: AuthorizedLookups
   } {
     return {
       sourceTopics: {
@@ -107,6 +112,11 @@ export class Topics {
         find: (source, offsets) => this.#findRecords(process, source, offsets),
         configOf: (topicId) => (this.logOf({ topicId, partition: 0 }) === undefined ? null : ({} as never)),
         passBarrier: async () => !this.isStale,
+        deadLetterTopics: {
+          bytesMax: () => this.deadLetterBytesMax,
+          keep: () => false,
+          pendingAgeMs: async () => this.pendingAgeMs,
+        },
         createTopic: (name) =>
           process.setTimer(this.#random.below(50), () => {
             if (!this.isFull && !this.byName.has(name)) this.create(name, 1)

@@ -4152,11 +4152,23 @@ export type WebhookSecret = {
   "public_key"?: string
 }
 
+/** The records that were neither delivered nor dead-lettered since the webhook was created. Absent if there are none. The `missed` events in the attempt log have their offsets. */
+export type WebhookMissed = {
+  /** The number of records that got no dead letter, because the webhook had reached `dead.letter.bytes.max` or the record was too large. */
+  "count": number
+  /** The earliest timestamp of those records, or null if `count` is 0. */
+  "first_at": string | null
+  /** The latest timestamp of those records, or null if `count` is 0. */
+  "last_at": string | null
+  /** The number of records that were deleted before the webhook could read them, by a user or because disk space was low. It includes records that the webhook would have filtered out. */
+  "unread": number
+}
+
 /** The delivery status and counters of a webhook. */
 export type WebhookState = {
   "status": "active" | "paused" | "disabled"
-  /** Why webhook delivery has stopped: `paused` by a user, `unauthorized` while the owner lacks a permission, `secrets_unavailable` while its secrets cannot be decrypted, `gone` after a 410 response, or `failing` for longer than `disable_after_ms`. Null while the webhook is active. */
-  "reason": "paused" | "unauthorized" | "secrets_unavailable" | "gone" | "failing" | null
+  /** Why webhook delivery has stopped: `paused` by a user, `unauthorized` while the owner lacks a permission, `secrets_unavailable` while its secrets cannot be decrypted, `gone` after a 410 response, `failing` for longer than `disable_after_ms`, or `dead_letters_full` when its pending dead letters have reached `dead.letter.bytes.max`. Null while the webhook is active. */
+  "reason": "paused" | "unauthorized" | "secrets_unavailable" | "gone" | "failing" | "dead_letters_full" | null
   /** When the webhook was paused or disabled, or null while it is active, `unauthorized` or `secrets_unavailable`. */
   "since": string | null
   /** When the current streak of failed webhook requests began, or null if the receiver is healthy. */
@@ -4180,6 +4192,7 @@ export type WebhookState = {
   "owner"?: string
   /** Why delivery is paused, such as a permission that the owner has lost. Omitted otherwise. */
   "blocked_reason"?: string
+  "missed"?: WebhookMissed
 }
 
 /** A webhook's definition and delivery status. */
@@ -4417,7 +4430,7 @@ export type WebhookTestResult = {
   "status"?: number
   /** The first 1,024 bytes of the webhook receiver's response body. */
   "response"?: string
-  /** Why the webhook receiver returned no response, such as `timeout` or `connection_refused`. */
+  /** Why the webhook receiver returned no response, such as `timeout` or `connection_refused`. `expired` means that the record was dead-lettered without a request, because retention was about to delete it. */
   "error"?: string
   /** The time from the start of the webhook request to the end of the response, in milliseconds. */
   "duration_ms": number
@@ -4474,7 +4487,7 @@ export type WebhookAttempt = {
   "status"?: number
   /** The first 1,024 bytes of the webhook receiver's response body. */
   "response"?: string
-  /** Why the webhook receiver returned no response, such as `timeout` or `connection_refused`. */
+  /** Why the webhook receiver returned no response, such as `timeout` or `connection_refused`. `expired` means that the record was dead-lettered without a request, because retention was about to delete it. */
   "error"?: string
   /** The time from the start of the webhook request to the end of the response, in milliseconds. */
   "duration_ms"?: number
@@ -4484,7 +4497,9 @@ export type WebhookAttempt = {
   "next"?: string | null
   /** For a `missed` event, the number of records that were deleted from their topic before the webhook delivered them. */
   "count"?: number
-  /** For a `disabled` event, why the webhook was disabled: `gone` (410 response) or `failing` (requests failed for too long). */
+  /** For a `missed` event, the offset of the last record. `offset` is that of the first. */
+  "last_offset"?: number
+  /** For a `disabled` event, why the webhook was disabled: `gone` (410 response), `failing` (requests failed for too long) or `dead_letters_full` (its dead letters reached their size limit). */
   "reason"?: string
 }
 

@@ -32,7 +32,7 @@ export function DeadLetterSetup({ group }: { readonly group: Group }) {
       label="Set up dead letters"
       description="Without a dead-letter topic, the group skips a record that is rejected or reaches the delivery limit. With one, you can inspect and redrive such records."
       permission={['alter-configs', 'group', group.id]}
-      initial={{ name: `dlq.${group.topics[0] ?? ''}`, isCopied: false }}
+      initial={{ name: `dlq.${group.topics[0] ?? ''}`, isCopied: true }}
       fields={({ bind }) => (
         <>
           <TextField

@@ -121,6 +121,7 @@ function webhookProblem({ state }: Webhook): string {
   if (state.blocked_reason) return state.blocked_reason
   if (state.reason === 'gone') return 'Disabled: the endpoint returned 410 Gone'
   if (state.reason === 'failing') return 'Disabled after repeated failures'
+  if (state.reason === 'dead_letters_full') return 'Disabled: too many dead letters'
   if (state.reason !== null) return 'Delivery is blocked'
   if (state.breaker === 'open') return 'Deliveries are on hold after repeated failures'
   return state.waiting === 0

@@ -9,6 +9,7 @@ import { Loaded, Notice } from '../../ui/status.tsx'
 import { Table } from '../../ui/table.tsx'
 import { Time } from '../../ui/values.tsx'
 import { explainFailure, isFailure } from '../../webhooks/explain-failure.ts'
+import { MissedNotice } from '../../webhooks/missed-notice.tsx'
 import { Change } from '../definitions/definition-actions.tsx'
 import { settingsOf } from '../definitions/definition-form.tsx'
 import { Attempts, useAttempts } from './attempts.tsx'
@@ -21,6 +22,10 @@ const STOP_REASONS = {
   paused: ['Delivery is paused', 'Records wait in their topics until you resume the webhook.'],
   gone: ['Disabled after an HTTP 410 (Gone) response', 'Correct the URL, then resume the webhook.'],
   failing: ['Disabled after failing for too long', 'Fix the receiver, then resume the webhook.'],
+  dead_letters_full: [
+    'Disabled because its dead letters have reached their size limit',
+    'Fix the receiver, redrive or delete the dead letters, then resume the webhook.',
+  ],
   unauthorized: [
     'The owner lacks a permission',
     'Grant the permission, or edit the webhook to become its owner.',
@@ -109,6 +114,7 @@ function Diagnosis({ webhook }: Props) {
           {STOP_REASONS[reason][1]}
         </Notice>
       )}
+      {webhook.state.missed && <MissedNotice missed={webhook.state.missed} />}
       {failingSince && <LatestFailure webhook={webhook} />}
       {missing.length > 0 && (
         <Notice tone="warning" title={`Topic not found: ${missing.join(', ')}`}>

@@ -32,7 +32,9 @@ export const WEBHOOK_TEST_REQUEST_SCHEMA = exactObject('WebhookTestRequest', {
 const RESPONSE_FIELDS = {
   status: integer("The webhook receiver's HTTP status code. Omitted if there was no response."),
   response: string("The first 1,024 bytes of the webhook receiver's response body."),
-  error: string('Why the webhook receiver returned no response, such as `timeout` or `connection_refused`.'),
+  error: string(
+    'Why the webhook receiver returned no response, such as `timeout` or `connection_refused`. `expired` means that the record was dead-lettered without a request, because retention was about to delete it.',
+  ),
   duration_ms: number(
     'The time from the start of the webhook request to the end of the response, in milliseconds.',
   ),
@@ -139,8 +141,11 @@ const ATTEMPT = exactObject('WebhookAttempt', {
     count: nonNegativeInteger(
       'For a `missed` event, the number of records that were deleted from their topic before the webhook delivered them.',
     ),
+    last_offset: nonNegativeInteger(
+      'For a `missed` event, the offset of the last record. `offset` is that of the first.',
+    ),
     reason: string(
-      'For a `disabled` event, why the webhook was disabled: `gone` (410 response) or `failing` (requests failed for too long).',
+      'For a `disabled` event, why the webhook was disabled: `gone` (410 response), `failing` (requests failed for too long) or `dead_letters_full` (its dead letters reached their size limit).',
     ),
   },
   required: ['id', 'type', 'webhook', 'at'],

@@ -3,6 +3,7 @@ import { ownershipFields } from '../../../model/security/owner.ts'
 import { mapCredentials, REDACTED } from '../credentials.ts'
 import { publicKeyOf } from '../message/signatures.ts'
 import type { WebhookState } from '../state/commands.ts'
+import type { MissedRecords } from '../state/undelivered-records.ts'
 import { webhookStatus } from '../state/webhook-store.ts'
 import type { WebhookFacade } from './webhook-facade.ts'
 import type { WEBHOOK_SCHEMA } from './webhook-schemas.ts'
@@ -35,7 +36,7 @@ export function webhookJson(
   { cipher, port }: WebhookFacade,
   { secret: newSecret, lag = null, isListItem = false }: WebhookJsonExtras = {},
 ): JsonOf<typeof WEBHOOK_SCHEMA> {
-  const { id, secrets, pause, failingSinceMs } = webhook
+  const { id, secrets, pause, failingSinceMs, missed } = webhook
   const secret = newSecret === undefined ? null : cipher.decryptSecret(id, newSecret)
   const definition = mapCredentials(webhook.definition, () => REDACTED)
   const { key: _, ...tls } = definition.tls ?? {}
@@ -67,9 +68,15 @@ export function webhookJson(
       delivered: status?.delivered ?? 0,
       failed: status?.failed ?? 0,
       dead: status?.dead ?? 0,
+      ...(missed && { missed: { ...missedJson(missed), unread: missed.unreadCount } }),
       ...ownershipFields(webhook.owner, denial),
     },
   }
+}
+
+/** Returns the count and the time range of a webhook's own missed records, which a tenant may see too. */
+export function missedJson({ count, firstMs, lastMs }: MissedRecords) {
+  return { count, first_at: formatTime(firstMs), last_at: formatTime(lastMs) }
 }
 
 function formatTime(ms: number | null): string | null {

@@ -47,43 +47,61 @@ const SECRETS = {
   description: "The webhook's signing secrets, newest first.",
 } as const
 
+const MISSED = exactObject('WebhookMissed', {
+  description:
+    'The records that were neither delivered nor dead-lettered since the webhook was created. Absent if there are none. The `missed` events in the attempt log have their offsets.',
+  properties: {
+    count: nonNegativeInteger(
+      'The number of records that got no dead letter, because the webhook had reached `dead.letter.bytes.max` or the record was too large.',
+    ),
+    first_at: nullableString('The earliest timestamp of those records, or null if `count` is 0.'),
+    last_at: nullableString('The latest timestamp of those records, or null if `count` is 0.'),
+    unread: nonNegativeInteger(
+      'The number of records that were deleted before the webhook could read them, by a user or because disk space was low. It includes records that the webhook would have filtered out.',
+    ),
+  },
+})
+
 const STATE = exactObject('WebhookState', {
-  ...withOptional(ownershipProperties('delivery'), {
-    status: { type: 'string', enum: ['active', 'paused', 'disabled'] },
-    reason: {
-      type: ['string', 'null'],
-      enum: ['paused', 'unauthorized', 'secrets_unavailable', 'gone', 'failing', null],
-      description:
-        'Why webhook delivery has stopped: `paused` by a user, `unauthorized` while the owner lacks a permission, `secrets_unavailable` while its secrets cannot be decrypted, `gone` after a 410 response, or `failing` for longer than `disable_after_ms`. Null while the webhook is active.',
+  ...withOptional(
+    { ...ownershipProperties('delivery'), missed: MISSED },
+    {
+      status: { type: 'string', enum: ['active', 'paused', 'disabled'] },
+      reason: {
+        type: ['string', 'null'],
+        enum: ['paused', 'unauthorized', 'secrets_unavailable', 'gone', 'failing', 'dead_letters_full', null],
+        description:
+          'Why webhook delivery has stopped: `paused` by a user, `unauthorized` while the owner lacks a permission, `secrets_unavailable` while its secrets cannot be decrypted, `gone` after a 410 response, `failing` for longer than `disable_after_ms`, or `dead_letters_full` when its pending dead letters have reached `dead.letter.bytes.max`. Null while the webhook is active.',
+      },
+      since: nullableString(
+        'When the webhook was paused or disabled, or null while it is active, `unauthorized` or `secrets_unavailable`.',
+      ),
+      failing_since: nullableString(
+        'When the current streak of failed webhook requests began, or null if the receiver is healthy.',
+      ),
+      missing_topics: arrayOf(
+        WEBHOOK_TOPIC_SCHEMA,
+        'Topics that the webhook subscribes to but that do not exist yet. Once created, they are delivered from their first record.',
+      ),
+      lag: nullableInteger(
+        'The number of records in the subscribed topics that the webhook has not read yet, as of about two seconds ago. Null except in the response to `getWebhook`.',
+      ),
+      breaker: { type: ['string', 'null'], enum: ['closed', 'open', 'half_open', null] },
+      in_flight: nonNegativeInteger('The number of webhook requests in flight.'),
+      waiting: nonNegativeInteger(
+        'The number of records that the webhook has read and that are waiting to be sent or retried.',
+      ),
+      delivered: nonNegativeInteger(
+        'The number of records that the webhook delivered since the last failover or restart of the broker that runs it.',
+      ),
+      failed: nonNegativeInteger(
+        'The number of failed delivery attempts since the last failover or restart of the broker that runs the webhook.',
+      ),
+      dead: nonNegativeInteger(
+        'The number of records that the webhook dead-lettered since the last failover or restart of the broker that runs it.',
+      ),
     },
-    since: nullableString(
-      'When the webhook was paused or disabled, or null while it is active, `unauthorized` or `secrets_unavailable`.',
-    ),
-    failing_since: nullableString(
-      'When the current streak of failed webhook requests began, or null if the receiver is healthy.',
-    ),
-    missing_topics: arrayOf(
-      WEBHOOK_TOPIC_SCHEMA,
-      'Topics that the webhook subscribes to but that do not exist yet. Once created, they are delivered from their first record.',
-    ),
-    lag: nullableInteger(
-      'The number of records in the subscribed topics that the webhook has not read yet, as of about two seconds ago. Null except in the response to `getWebhook`.',
-    ),
-    breaker: { type: ['string', 'null'], enum: ['closed', 'open', 'half_open', null] },
-    in_flight: nonNegativeInteger('The number of webhook requests in flight.'),
-    waiting: nonNegativeInteger(
-      'The number of records that the webhook has read and that are waiting to be sent or retried.',
-    ),
-    delivered: nonNegativeInteger(
-      'The number of records that the webhook delivered since the last failover or restart of the broker that runs it.',
-    ),
-    failed: nonNegativeInteger(
-      'The number of failed delivery attempts since the last failover or restart of the broker that runs the webhook.',
-    ),
-    dead: nonNegativeInteger(
-      'The number of records that the webhook dead-lettered since the last failover or restart of the broker that runs it.',
-    ),
-  }),
+  ),
   description: 'The delivery status and counters of a webhook.',
 })
 

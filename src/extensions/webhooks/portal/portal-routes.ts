@@ -20,6 +20,7 @@ import { needsAttemptSearch, resolveReplays } from '../http/resolve-replays.ts'
 import { sendTestEvent } from '../http/send-test-event.ts'
 import { EVENT_TYPES_SCHEMA } from '../http/tenant-schemas.ts'
 import type { WebhookFacade } from '../http/webhook-facade.ts'
+import { missedJson } from '../http/webhook-json.ts'
 import { SECRET_ROTATION_SCHEMA, WEBHOOK_ID_PARAMETER, WEBHOOK_ID_SCHEMA } from '../http/webhook-schemas.ts'
 import { publicKeyOf } from '../message/signatures.ts'
 import type { Webhook, WebhookState } from '../state/commands.ts'
@@ -245,7 +246,7 @@ function endpointJson(
   { webhook, status, denial, isUndecryptable = false }: WebhookState,
   { webhooks }: TenantSession,
 ) {
-  const { id, pause, failingSinceMs, secrets } = webhook
+  const { id, pause, failingSinceMs, secrets, missed } = webhook
   const definition =
     webhooks.cipher.decrypt(webhook)?.definition ?? mapCredentials(webhook.definition, () => REDACTED)
   const isBlocked = denial !== undefined || isUndecryptable
@@ -258,6 +259,7 @@ function endpointJson(
     status: webhookStatus(webhook, isBlocked),
     reason: pause?.reason ?? (isBlocked ? 'unavailable' : null),
     failing_since: failingSinceMs === null ? null : new Date(failingSinceMs).toISOString(),
+    missed: missed === undefined || missed.count === 0 ? null : missedJson(missed),
     // Not the lag, which includes the events of other tenants.
     waiting: status?.waiting ?? null,
     old_secret_expires:
@@ -277,6 +279,7 @@ function attemptJson(entry: AttemptLogEntry): object {
     topic: _topic,
     partition: _partition,
     offset: _offset,
+    last_offset: _lastOffset,
     count: _count,
     ...shown
   }: Record<string, unknown> = { ...entry }

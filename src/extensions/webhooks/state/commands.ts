@@ -5,6 +5,7 @@ import type { DeadLetter } from '../../../state-machine/service/output-buffer/de
 import type { EffectRecord, PartitionId } from '../../../state-machine/service/service-machine.ts'
 import type { WebhookDefinition } from '../definition.ts'
 import type { CursorUpdate } from './delivery-cursor.ts'
+import type { UndeliveredChange, UndeliveredRecords } from './undelivered-records.ts'
 
 /** A webhook signing secret. `untilMs` is its expiry in Unix milliseconds, or null if it does not expire. */
 export interface SigningSecret {
@@ -17,10 +18,10 @@ export interface SigningSecret {
 }
 
 /**
- * Why a webhook has stopped delivering: a user `paused` it, the receiver is `gone` (HTTP 410), or requests
- * were `failing` for too long.
+ * Why a webhook has stopped delivering: a user `paused` it, the receiver is `gone` (HTTP 410), requests
+ * were `failing` for too long, or its dead letters have reached their size limit.
  */
-export type WebhookPauseReason = 'paused' | 'gone' | 'failing'
+export type WebhookPauseReason = 'paused' | 'gone' | 'failing' | 'dead_letters_full'
 
 export interface WebhookPause {
   readonly reason: WebhookPauseReason
@@ -28,7 +29,7 @@ export interface WebhookPause {
 }
 
 /** A webhook's definition, secrets and pause state, without its delivery positions. */
-export interface Webhook {
+export interface Webhook extends UndeliveredRecords {
   readonly id: string
   /** Distinguishes this webhook from deleted ones that had its name. Older data has none. */
   readonly instance?: string
@@ -116,6 +117,7 @@ export interface ProgressCommand {
   readonly historyRecords: readonly EffectRecord[]
   readonly deadLetters: readonly DeadLetter[]
   readonly statusEvents: readonly StatusEvent[]
+  readonly undelivered?: readonly UndeliveredChange[]
 }
 
 /** A client's command on one webhook. With `asTenant`, it comes from the portal and fails for other webhooks. */
@@ -153,7 +155,13 @@ export interface SharedOffset {
 export type WebhookEvent =
   /** Creates a webhook without read positions (cursors). Later events add them. */
   | { readonly kind: 'webhook'; readonly webhook: Webhook }
-  | { readonly kind: 'changed'; readonly id: string; readonly change: Partial<Webhook> }
+  /** With `isProgress`, the change comes from the delivery worker, which is therefore not notified. */
+  | {
+      readonly kind: 'changed'
+      readonly id: string
+      readonly change: Partial<Webhook>
+      readonly isProgress?: true
+    }
   /**
    * Records when a webhook's requests started to fail, or that they no longer fail. The delivery worker
    * reports this itself, so it is not notified.

@@ -1,6 +1,7 @@
 import { isSameJson, sumBy } from '../../../base/collections.ts'
 import { PageCollector } from '../../../base/page-collector.ts'
 import { validateVersionCondition } from '../../../endpoint/version-condition.ts'
+import type { ResourceWarning } from '../../../model/broker/health-report.ts'
 import { isSameOwner } from '../../../model/security/owner.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
 import { type DeadLetter, routeDeadLetter } from '../../../state-machine/service/output-buffer/dead-letter.ts'
@@ -45,6 +46,12 @@ import type {
   WebhookState,
 } from './commands.ts'
 import type { CursorUpdate } from './delivery-cursor.ts'
+import { undeliveredWarnings } from './health-warnings.ts'
+import {
+  applyUndeliveredChange,
+  type UndeliveredChange,
+  type UndeliveredRecords,
+} from './undelivered-records.ts'
 import {
   CURSOR_BYTES,
   type StoredWebhook,
@@ -59,6 +66,8 @@ type PutCommand = Extract<WebhookCommand, { kind: 'put' }>
 
 /** A partition's page of the webhook list ends with the webhook that takes it past this size in memory. */
 const PAGE_BYTES_MAX = 1024 * 1024
+/** The feature level from which a webhook can have the pause reason `dead_letters_full`. */
+const DEAD_LETTERS_FULL_LEVEL = 2
 /** The maximum number of signing secrets that a webhook has at a time. */
 const SECRETS_MAX = 5
 
@@ -234,7 +243,18 @@ export class WebhookMachine
   }
 
   neededFrom(source: PartitionId, _startOffset?: number, isPausedOnly = false): number {
-    return this.store.firstNeededOffset(source, isPausedOnly)
+    const storedOffset = this.store.firstNeededOffset(source, isPausedOnly)
+    return isPausedOnly
+      ? storedOffset
+      : Math.min(storedOffset, this.store.retention?.neededFrom(source) ?? storedOffset)
+  }
+
+  expire(source: PartitionId, offset: number): void {
+    this.store.retention?.expire(source, offset)
+  }
+
+  *healthWarnings(): Iterable<ResourceWarning | null> {
+    yield* undeliveredWarnings(this.store)
   }
 
   /**
@@ -368,7 +388,10 @@ export class WebhookMachine
    */
   #commitProgress(progress: ProgressCommand, requestId: number, context: ServiceContext): Decision {
     const { cursorUpdates, droppedCursors, sharedOffsets, removedSources, failing, deadLetters } = progress
-    const pauses = progress.pauses.filter(({ id }) => this.store.get(id)?.webhook.pause === null)
+    const fullReason = context.featureLevel >= DEAD_LETTERS_FULL_LEVEL ? 'dead_letters_full' : 'failing'
+    const pauses: ProgressCommand['pauses'] = progress.pauses
+      .filter(({ id }) => this.store.get(id)?.webhook.pause === null)
+      .map(({ id, reason }) => ({ id, reason: reason === 'dead_letters_full' ? fullReason : reason }))
     const historyRecords = [
       ...progress.historyRecords,
       ...pauses.map(({ id, reason }) => disabledRecord(this.store.get(id)!.webhook, reason, context.wallMs)),
@@ -382,6 +405,7 @@ export class WebhookMachine
       ...sharedOffsets.map((item): WebhookEvent => ({ kind: 'shared-offset', sharedOffset: item })),
       ...removedSources.map((source): WebhookEvent => ({ kind: 'source-removed', source })),
       ...failing.filter(isStored).map((item): WebhookEvent => ({ kind: 'failing', ...item })),
+      ...this.#undeliveredEvents(progress.undelivered ?? [], context.wallMs),
       ...pauses.map(({ id, reason }): WebhookEvent => {
         const version = context.uniqueId()
         return { kind: 'changed', id, change: { pause: { reason, atMs: context.wallMs }, version } }
@@ -397,6 +421,17 @@ export class WebhookMachine
       effects: [...effects, ...status.effects],
       replies: [{ requestId, reply: { kind: 'accepted', droppedEventCount: status.droppedCount } }],
     }
+  }
+
+  #undeliveredEvents(changes: readonly UndeliveredChange[], nowMs: number): WebhookEvent[] {
+    const changed = new Map<string, UndeliveredRecords>()
+    for (const change of changes) {
+      const webhook = this.store.get(change.id)?.webhook
+      if (webhook === undefined || webhook.instance !== change.instance) continue
+      const before = changed.get(change.id) ?? webhook
+      changed.set(change.id, applyUndeliveredChange(before, change, nowMs, this.store.deadLetterBytesMax))
+    }
+    return Array.from(changed, ([id, change]) => ({ kind: 'changed', id, change, isProgress: true }))
   }
 
   /**

@@ -1,5 +1,5 @@
 import { textBytes } from '../../../base/byte-account.ts'
-import { getOrCreate } from '../../../base/collections.ts'
+import { getOrCreate, sumBy } from '../../../base/collections.ts'
 import type { MemoryAccount } from '../../../base/memory-pool.ts'
 import { type PartitionMemory, unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
 import { partitionKey } from '../../../state-machine/service/output-buffer/output-buffer.ts'
@@ -16,6 +16,7 @@ import {
 } from './delivery-cursor.ts'
 import { PortalLinks } from './portal-links.ts'
 import { isSpareMemory } from './spare-memory.ts'
+import { pendingDeadLetterBytes } from './undelivered-records.ts'
 
 /** A webhook and its delivery cursors. Each cursor is named after its partition or its replay. */
 export interface StoredWebhook {
@@ -28,6 +29,21 @@ export interface StoredWebhook {
   /** The names of the cursors that belong to replays. */
   readonly replays: Set<string>
 }
+
+/** The delivery worker's part in the retention of the topics that webhooks read. */
+export interface WorkerRetention {
+  /** Returns the first offset that the worker needs besides those of the stored cursors, or infinity. */
+  neededFrom(source: PartitionId): number
+  /** Starts dead-lettering the undelivered records before `offset`. */
+  expire(source: PartitionId, offset: number): void
+  /** Returns whether a webhook lacks a permission, or waits for its dead-letter topic to be created. */
+  isBlocked(id: string): boolean
+  /** Returns the size limit of one webhook's pending dead letters. */
+  deadLetterBytesMax(): number
+}
+
+/** The pending dead letters of a tenant may take this multiple of one webhook's limit. */
+const TENANT_DEAD_LETTER_FACTOR = 4
 
 /** The estimated memory use of a webhook, excluding strings and cursors. */
 const OVERHEAD_BYTES = 4_000
@@ -75,6 +91,8 @@ export class WebhookStore {
   canDecrypt: (webhook: Webhook) => boolean = () => true
   /** Returns a webhook's live delivery status, or null if it is not running. Set by the worker. */
   statusOf: (id: string) => WebhookLiveStatus | null = () => null
+  /** Set by the worker. */
+  retention: WorkerRetention | null = null
 
   constructor(memory = unlimitedMemory(), timeline = 0) {
     this.memory = memory
@@ -129,7 +147,7 @@ export class WebhookStore {
         stored.webhook = { ...stored.webhook, ...event.change }
         stored.byteLength = webhookBytes(stored.webhook)
         this.#charge(stored.webhook, stored.byteLength + stored.cursorBytes)
-        this.onChange(event.id)
+        if (event.isProgress !== true) this.onChange(event.id)
         return
       }
       case 'failing': {
@@ -224,6 +242,23 @@ export class WebhookStore {
     )
       return false
     return account.rejection(UNFINISHED_DELIVERY_BYTES) === null
+  }
+
+  /**
+   * Returns the part of its limit that a webhook's pending dead letters take, or those of its tenant if that is
+   * more. `addedBytes` counts dead letters that are not yet in the store.
+   */
+  deadLetterUsage({ id, definition: { tenant } }: Webhook, addedBytes = 0): number {
+    const bytesOf = (name: string) => pendingDeadLetterBytes(this.get(name)?.webhook ?? {})
+    const bytes = bytesOf(id) + addedBytes
+    // A webhook that delivers everything is not affected by its tenant's limit.
+    const names = tenant === undefined || bytes === 0 ? [] : [...this.namesOf(tenant)]
+    const tenantBytes = sumBy(names, bytesOf) + addedBytes
+    return Math.max(bytes, tenantBytes / TENANT_DEAD_LETTER_FACTOR) / this.deadLetterBytesMax
+  }
+
+  get deadLetterBytesMax(): number {
+    return this.retention?.deadLetterBytesMax() ?? Number.POSITIVE_INFINITY
   }
 
   /** Applies `isSpareMemory` to the memory of a webhook's owner. */

@@ -18,10 +18,13 @@ export const ATTEMPT_STATES = ['delivered', 'failed', 'throttled', 'gone', 'dead
 export type AttemptState = (typeof ATTEMPT_STATES)[number]
 
 /**
- * The HTTP response or error of a delivery attempt. `parked_full` means that no request was sent, because too
- * many records were waiting behind failed ones.
+ * Why a record is dead-lettered without a request: too many records were waiting behind failed ones, or retention
+ * was about to delete it.
  */
-export type AttemptOutcome = OutboundResponse | { readonly error: SendErrorCode | 'parked_full' }
+export type UnsentReason = 'parked_full' | 'expired'
+
+/** The HTTP response or error of a delivery attempt. */
+export type AttemptOutcome = OutboundResponse | { readonly error: SendErrorCode | UnsentReason }
 
 /** An attempt to deliver a message. */
 export interface DeliveryAttempt {
@@ -62,12 +65,21 @@ export function attemptRecord({ progress, offset }: WebhookDelivery, attempt: De
   })
 }
 
-/** Builds the webhook history entry for `count` records that were deleted before they could be delivered. */
-export function missedRecord(progress: PartitionProgress, count: number, atMs: number): EffectRecord {
+/** The number and the offset range of records of one partition that a webhook has missed. */
+export interface MissedRange {
+  readonly count: number
+  readonly offset: number
+  readonly lastOffset: number
+}
+
+/** Builds the webhook history entry for records that were deleted before they could be delivered. */
+export function missedRecord(progress: PartitionProgress, range: MissedRange, atMs: number): EffectRecord {
   return historyRecord(progress.dispatcher.webhook, 'missed', {
     topic: progress.topic,
     partition: progress.source.partition,
-    count,
+    offset: range.offset,
+    last_offset: range.lastOffset,
+    count: range.count,
     at: new Date(atMs).toISOString(),
   })
 }

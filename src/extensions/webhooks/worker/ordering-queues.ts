@@ -71,6 +71,15 @@ export class OrderingQueues {
     return parked
   }
 
+  /** Removes and returns the deliveries that match and that wait behind another. */
+  removeParked(matches: (delivery: WebhookDelivery) => boolean): readonly WebhookDelivery[] {
+    const removed: WebhookDelivery[] = []
+    for (const queue of this.#queues.values())
+      for (const delivery of queue.splice(1)) (matches(delivery) ? removed : queue).push(delivery)
+    this.#parkedCount -= removed.length
+    return removed
+  }
+
   /**
    * Removes and returns the longest queue that has deliveries waiting behind a blocked head. Returns an empty
    * array if there is none.

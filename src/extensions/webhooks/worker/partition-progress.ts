@@ -72,6 +72,8 @@ interface Dispatcher {
   readonly filter: RecordFilter
   /** Whether the webhook cannot accept more records now. */
   readonly isFull: boolean
+  /** Whether the webhook cannot dead-letter more expired records now. */
+  readonly isDeadLetterQueueFull: boolean
   offer(progress: PartitionProgress, record: SourceRecord): void
 }
 
@@ -120,6 +122,8 @@ export class PartitionProgress {
    * no cursor.
    */
   isRemoved = false
+  /** Set while a scan reads expired records, which are dead-lettered instead of sent. */
+  isExpiring = false
   #position: number
   #scan: ScanHandle | null = null
   readonly deliveries = new Map<number, WebhookDelivery>()
@@ -128,16 +132,16 @@ export class PartitionProgress {
   #finished: number[] = []
   #changed = new Set<WebhookDelivery>()
   /**
-   * Whether the webhook has left or rejoined the partition's shared reader. That must be committed even if
-   * nothing was delivered.
+   * Whether the webhook has left or rejoined the partition's shared reader, or has passed expired records. That
+   * must be committed even if nothing was delivered.
    */
-  #hasAttachmentChanged = false
+  #hasMoved = false
   /** The changes in the latest cursor update, retained until the state machine accepts or rejects it. */
   #prepared: {
     readonly finished: number[]
     readonly changed: Set<WebhookDelivery>
     readonly upserted: CursorUpdate['upserted']
-    readonly hasAttachmentChanged: boolean
+    readonly hasMoved: boolean
   } | null = null
 
   constructor(
@@ -179,6 +183,11 @@ export class PartitionProgress {
     this.#scan = scan
   }
 
+  /** Whether the scan must wait before it offers more records. */
+  get isFull(): boolean {
+    return this.isExpiring ? this.dispatcher.isDeadLetterQueueFull : this.dispatcher.isFull
+  }
+
   /** The number of unfinished deliveries that are not in the stored cursor. */
   get uncommittedCount(): number {
     return this.#uncommitted.size
@@ -202,13 +211,18 @@ export class PartitionProgress {
     this.#changed.add(delivery)
   }
 
+  /** Includes the position in the next cursor update, even if no delivery has changed. */
+  markMoved(): void {
+    this.#hasMoved = true
+  }
+
   /**
    * Records that the webhook has left or rejoined the partition's shared scan, for the next cursor update.
    */
   setDetached(isDetached: boolean): void {
     if (this.isDetached === isDetached) return
     this.isDetached = isDetached
-    this.#hasAttachmentChanged = true
+    this.#hasMoved = true
   }
 
   /**
@@ -224,7 +238,7 @@ export class PartitionProgress {
     sharedOffset: number,
     isSharedOffsetAdvancing: boolean,
   ): CursorUpdate | null {
-    const isChanged = this.#finished.length > 0 || this.#changed.size > 0 || this.#hasAttachmentChanged
+    const isChanged = this.#finished.length > 0 || this.#changed.size > 0 || this.#hasMoved
     const isEnded = this.endOffset !== null && this.position >= this.endOffset && this.deliveries.size === 0
     if (!isChanged && !isEnded && !(isSharedOffsetAdvancing && this.#uncommitted.size > 0)) return null
     const finished = this.#finished
@@ -252,8 +266,8 @@ export class PartitionProgress {
     }
     this.#finished = []
     this.#changed = new Set()
-    this.#prepared = { finished, changed, upserted, hasAttachmentChanged: this.#hasAttachmentChanged }
-    this.#hasAttachmentChanged = false
+    this.#prepared = { finished, changed, upserted, hasMoved: this.#hasMoved }
+    this.#hasMoved = false
     const finishedInCursor = finished.filter((offset) => cursor?.unfinished.has(offset) === true)
     const { name, source, endOffset, isDetached } = this
     const { id } = this.dispatcher
@@ -280,7 +294,7 @@ export class PartitionProgress {
       for (const [offset] of prepared.upserted) this.#uncommitted.delete(offset)
       return
     }
-    this.#hasAttachmentChanged ||= prepared.hasAttachmentChanged
+    this.#hasMoved ||= prepared.hasMoved
     this.#finished = [...prepared.finished, ...this.#finished]
     for (const delivery of prepared.changed) this.#changed.add(delivery)
   }

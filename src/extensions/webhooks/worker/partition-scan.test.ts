@@ -34,6 +34,7 @@ function progressAt(id: string, next: number, offered: number[]): PartitionProgr
     webhook: { id, version: '1', definition, secrets: [], pause: null, failingSinceMs: null },
     filter: RecordFilter.compile(definition) as RecordFilter,
     isFull: false,
+    isDeadLetterQueueFull: false,
     offer: (_: PartitionProgress, { offset }: { readonly offset: number }) => void offered.push(offset),
   }
   return new PartitionProgress(

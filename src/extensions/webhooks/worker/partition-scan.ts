@@ -20,8 +20,8 @@ export interface PartitionScanDependencies {
    * position is committed.
    */
   onPositionChanged(progress: PartitionProgress): void
-  /** Called when retention has deleted `count` records before a webhook read them. */
-  onRecordsMissed(progress: PartitionProgress, count: number): void
+  /** Called when retention has deleted the records from a webhook's position to `endOffset`. */
+  onRecordsMissed(progress: PartitionProgress, endOffset: number): void
 }
 
 /** How long a shared scan waits for webhooks whose queues are full before it continues without them. */
@@ -45,8 +45,10 @@ export class PartitionScan {
    * the shared reader itself and for replays.
    */
   readonly #sharedScan: PartitionScan | null
-  /** Moves a webhook that cannot keep up with the shared partition reader to a reader of its own. */
+  /** Finds another reader for a webhook that cannot keep up, or that has passed its expired records. */
   readonly #detach: (progress: PartitionProgress) => void
+  /** For a scan of expired records, the offset at which they end. Otherwise null. */
+  readonly #expiredOffset: number | null
   readonly #firstPosition: number
   #hasStarted = false
   #isRunning = false
@@ -60,7 +62,9 @@ export class PartitionScan {
     position: number,
     sharedScan: PartitionScan | null,
     detach: (progress: PartitionProgress) => void,
+    expiredOffset: number | null = null,
   ) {
+    this.#expiredOffset = expiredOffset
     this.#dependencies = dependencies
     this.source = source
     this.topic = topic
@@ -91,7 +95,7 @@ export class PartitionScan {
     } else this.position = this.isIdle ? progress.position : Math.min(this.position, progress.position)
     progress.scan = this
     this.subscriptions.add(progress)
-    if (progress.dispatcher.isFull) this.#fullSubscribers.add(progress)
+    if (progress.isFull) this.#fullSubscribers.add(progress)
     // The scan may be waiting for a full subscriber, which must not block the new subscriber.
     this.wake()
     if (!this.#isRunning && !this.#isClosed) void this.#run()
@@ -144,8 +148,7 @@ export class PartitionScan {
     const firstOffset = Math.min(startOffset, this.#endOffset)
     if (firstOffset > this.position) {
       for (const progress of this.subscriptions.subscribers())
-        if (progress.position < firstOffset)
-          this.#dependencies.onRecordsMissed(progress, firstOffset - progress.position)
+        if (progress.position < firstOffset) this.#dependencies.onRecordsMissed(progress, firstOffset)
       this.position = firstOffset
     }
     for (const record of records) {
@@ -153,8 +156,10 @@ export class PartitionScan {
       if (record.offset < this.position) continue
       this.#offer({ source: this.source, topic: this.topic, ...record })
       this.position = record.offset + 1
-      if (!timeSlice.isExpired) continue
-      await timeSlice.next()
+      // A page of dead letters for each of many webhooks would take too much memory.
+      if (this.#expiredOffset !== null && this.#fullSubscribers.size > 0) await this.#waitForCapacity()
+      else if (timeSlice.isExpired) await timeSlice.next()
+      else continue
       if (this.#isClosed || this.isIdle) return
     }
     this.position = Math.max(this.position, Math.min(this.#endOffset, endOffset))
@@ -162,10 +167,11 @@ export class PartitionScan {
   }
 
   /**
-   * The offset at which this scan stops: the shared scan's position when catching up, the end of a replay, or
-   * otherwise infinity.
+   * The offset at which this scan stops: the shared scan's position when catching up, the end of a replay or
+   * of the expired records, or otherwise infinity.
    */
   get #endOffset(): number {
+    if (this.#expiredOffset !== null) return this.#expiredOffset
     if (this.#sharedScan !== null) return this.#sharedScan.position
     const [progress] = this.subscriptions.subscribers()
     return progress?.endOffset ?? Number.POSITIVE_INFINITY
@@ -174,6 +180,7 @@ export class PartitionScan {
   #finish(): void {
     for (const progress of [...this.subscriptions.subscribers()]) {
       this.leave(progress)
+      if (this.#expiredOffset !== null) this.#detach(progress)
       if (this.#sharedScan !== null) {
         progress.setDetached(false)
         this.#sharedScan.join(progress)
@@ -197,7 +204,7 @@ export class PartitionScan {
         (targetWebhook !== null || progress.dispatcher.filter.matches(parsed))
       ) {
         progress.dispatcher.offer(progress, record)
-        if (progress.dispatcher.isFull) this.#fullSubscribers.add(progress)
+        if (progress.isFull) this.#fullSubscribers.add(progress)
       }
   }
 
@@ -210,12 +217,14 @@ export class PartitionScan {
     const deadlineMs = environment.monotonicMs() + DETACH_TIMEOUT_MS
     while (!this.#isClosed) {
       for (const progress of this.#fullSubscribers)
-        if (!progress.dispatcher.isFull) this.#fullSubscribers.delete(progress)
+        if (!progress.isFull) this.#fullSubscribers.delete(progress)
       const fullCount = this.#fullSubscribers.size
       if (fullCount === 0) return
       const { size } = this.subscriptions
       const nowMs = environment.monotonicMs()
-      if (fullCount < size && (fullCount * 2 <= size || nowMs >= deadlineMs)) {
+      // Dead letters are committed in batches, so even a webhook that keeps up with them is often full.
+      const isMinority = fullCount * 2 <= size && this.#expiredOffset === null
+      if (fullCount < size && (isMinority || nowMs >= deadlineMs)) {
         for (const progress of this.#fullSubscribers) {
           this.leave(progress)
           this.#detach(progress)
@@ -267,9 +276,31 @@ export class PartitionScanManager {
     } else this.#detach(progress)
   }
 
+  /**
+   * Reads up to `offset` for webhooks that are behind it, even if they are paused or full, so that they dead-letter
+   * their records. Each then continues as before. The webhooks share the read, because a topic can have thousands.
+   */
+  readExpired(progresses: readonly PartitionProgress[], offset: number): void {
+    const { source, topic } = this.sharedScan
+    const onLeft = (progress: PartitionProgress): void => {
+      progress.isExpiring = false
+      progress.markMoved()
+      if (progress.position < offset) this.readExpired([progress], offset)
+      else if (progress.dispatcher.webhook.pause === null) this.startReading(progress)
+    }
+    const scan = new PartitionScan(this.#dependencies, source, topic, offset, null, onLeft, offset)
+    this.#addDedicatedScan(scan)
+    for (const progress of progresses) {
+      this.stopReading(progress)
+      progress.isExpiring = true
+      scan.join(progress)
+    }
+  }
+
   /** Stops reading for a paused webhook. Detaches it from the shared offset, so that it skips no records. */
   stopReading(progress: PartitionProgress): void {
     progress.scan?.leave(progress)
+    progress.isExpiring = false
     if (progress.endOffset !== null) return
     progress.setDetached(true)
     this.#dependencies.onPositionChanged(progress)
@@ -288,9 +319,13 @@ export class PartitionScanManager {
 
   #startDedicatedScan(progress: PartitionProgress, sharedScan: PartitionScan | null): void {
     const { source, topic } = this.sharedScan
-    for (const scan of this.#dedicatedScans) if (scan.isIdle) this.#dedicatedScans.delete(scan)
     const scan = new PartitionScan(this.#dependencies, source, topic, progress.position, sharedScan, () => {})
-    this.#dedicatedScans.add(scan)
+    this.#addDedicatedScan(scan)
     scan.join(progress)
+  }
+
+  #addDedicatedScan(added: PartitionScan): void {
+    for (const scan of this.#dedicatedScans) if (scan.isIdle) this.#dedicatedScans.delete(scan)
+    this.#dedicatedScans.add(added)
   }
 }

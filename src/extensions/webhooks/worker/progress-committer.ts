@@ -1,7 +1,12 @@
+import { addTo } from '../../../base/collections.ts'
 import { contentBytes, decodedBytes } from '../../../protocol/record-fields.ts'
 import type { DeadLetter } from '../../../state-machine/service/output-buffer/dead-letter.ts'
 import { SERVICE_ACTOR } from '../../../state-machine/service/service-access.ts'
-import type { EffectRecord, PartitionId } from '../../../state-machine/service/service-machine.ts'
+import type {
+  EffectRecord,
+  PartitionId,
+  SourceRecord,
+} from '../../../state-machine/service/service-machine.ts'
 import type { WorkerContext } from '../../../state-machine/service/service-worker.ts'
 import { webhookDeadLetterTopic } from '../dead-letter-topic.ts'
 import { subscribedTopics } from '../definition.ts'
@@ -13,12 +18,19 @@ import type {
   WebhookReply,
 } from '../state/commands.ts'
 import type { CursorUpdate } from '../state/delivery-cursor.ts'
+import {
+  addMissed,
+  type MissedRecords,
+  NONE_MISSED,
+  type UndeliveredChange,
+} from '../state/undelivered-records.ts'
 import type { WebhookStore } from '../state/webhook-store.ts'
 import {
   attemptRecord,
   breakerRecord,
   type DeliveryAttempt,
   failureFields,
+  type MissedRange,
   missedRecord,
 } from './attempt-record.ts'
 import { webhookDeadLetter } from './dead-letter.ts'
@@ -59,6 +71,7 @@ interface PendingChanges {
   readonly failing: Map<string, number | null>
   readonly droppedCursors: { readonly id: string; readonly cursor: string }[]
   readonly removedSources: PartitionId[]
+  readonly undelivered: UndeliveredChange[]
 }
 
 /**
@@ -77,10 +90,12 @@ const HISTORY_BYTES_MAX = 2 * 1024 * 1024
 const DEAD_LETTER_BATCH_BYTES_MAX = 2 * 1024 * 1024
 const CURSOR_UPDATES_BYTES_MAX = 2 * 1024 * 1024
 /**
- * The size limit for one dead letter. A larger record gets no dead letter and stays only in its source topic.
+ * The size limit for one dead letter. A larger record gets no dead letter, and is reported as missed.
  * A dead letter above `DEAD_LETTER_BATCH_BYTES_MAX` is committed alone.
  */
 const DEAD_LETTER_BYTES_MAX = 6 * 1024 * 1024
+/** With this many dead letters waiting, webhooks add those of expired records one at a time. */
+const MANY_DEAD_LETTERS = 5_000
 const DROPPED_CURSORS_MAX = 5_000
 const STATUS_EVENTS_MAX = 500
 /**
@@ -106,12 +121,17 @@ export class ProgressCommitter {
   readonly #dependencies: CommitterDependencies
   readonly #dirty = new Set<PartitionProgress>()
   #pending = emptyChanges()
+  /** The records without a dead letter since the last command. Each partition gets one history entry for them. */
+  readonly #discarded = new Map<PartitionProgress, MissedRange & MissedRecords>()
+  /** The size of the dead letters that are waiting to be submitted, by webhook. */
+  readonly #deadLetterBytes = new Map<string, number>()
   /**
    * The size of the history records that are waiting to be submitted. `#inFlightBytes` counts those that were
    * submitted but not yet committed.
    */
   #pendingHistoryBytes = 0
   #inFlightBytes = 0
+  readonly #waitingForTopic = new Set<string>()
   #isCommitting = false
   #isClosed = false
   #sharedOffsetsCommittedMs: number
@@ -124,6 +144,15 @@ export class ProgressCommitter {
   /** Whether the commit backlog is so large that webhooks must stop sending. */
   get isFull(): boolean {
     return this.#pendingHistoryBytes + this.#inFlightBytes >= HISTORY_BYTES_MAX
+  }
+
+  get hasManyDeadLetters(): boolean {
+    return this.#pending.deadLetters.length >= MANY_DEAD_LETTERS
+  }
+
+  /** Returns whether a webhook has a dead letter whose topic was missing at the last commit. */
+  isWaitingForTopic(id: string): boolean {
+    return this.#waitingForTopic.has(id)
   }
 
   close(): void {
@@ -141,11 +170,50 @@ export class ProgressCommitter {
     this.markDirty(delivery.progress)
   }
 
-  /** Logs that `count` records were deleted before they could be delivered. */
-  recordMissed(progress: PartitionProgress, count: number): void {
-    this.#dependencies.store.counts.missed += count
-    this.#addHistoryRecord(missedRecord(progress, count, this.#dependencies.environment.wallMs()))
+  /** Logs that the records in [`offset`, `endOffset`) were deleted before they could be delivered. */
+  recordMissed(progress: PartitionProgress, offset: number, endOffset: number): void {
+    const count = endOffset - offset
+    this.#logMissed(
+      progress,
+      { count, offset, lastOffset: endOffset - 1 },
+      { ...NONE_MISSED, unreadCount: count },
+    )
+    progress.markMoved()
     this.markDirty(progress)
+  }
+
+  /** Logs that a record is given up without a dead letter. */
+  recordDiscarded(progress: PartitionProgress, { offset, timestamp }: SourceRecord): void {
+    // A producer can set a timestamp that is not a valid date.
+    const atMs = Math.max(0, Math.min(timestamp, this.#dependencies.environment.wallMs()))
+    const before = this.#discarded.get(progress) ?? { ...NONE_MISSED, offset, lastOffset: offset }
+    this.#discarded.set(progress, {
+      ...addMissed(before, { ...NONE_MISSED, count: 1, firstMs: atMs, lastMs: atMs }),
+      offset: Math.min(before.offset, offset),
+      lastOffset: Math.max(before.lastOffset, offset),
+    })
+    this.markDirty(progress)
+  }
+
+  #logMissed(progress: PartitionProgress, range: MissedRange, missed: MissedRecords): void {
+    const { id, instance } = progress.dispatcher.webhook
+    this.#dependencies.store.counts.missed += range.count
+    this.#addHistoryRecord(missedRecord(progress, range, this.#dependencies.environment.wallMs()))
+    this.#pending.undelivered.push({ id, instance, missed })
+  }
+
+  /** Records that a webhook's dead letters from before `handledBeforeMs` were redriven or deleted. */
+  releaseDeadLetters({ id, instance }: Webhook, handledBeforeMs: number): void {
+    this.#pending.undelivered.push({ id, instance, handledBeforeMs })
+    this.#scheduleCommit()
+  }
+
+  /** Disables a webhook if its dead letters or those of its tenant leave no space for another, and returns whether so. */
+  disableIfFull(webhook: Webhook): boolean {
+    const addedBytes = 1 + (this.#deadLetterBytes.get(webhook.id) ?? 0)
+    const isFull = this.#dependencies.store.deadLetterUsage(webhook, addedBytes) > 1
+    if (isFull) this.disableWebhook(webhook.id, 'dead_letters_full')
+    return isFull
   }
 
   recordBreakerChange(webhook: Webhook, state: 'opened' | 'closed'): void {
@@ -221,18 +289,25 @@ export class ProgressCommitter {
       byteLength > DEAD_LETTER_BYTES_MAX ||
       !subscribedTopics(webhook.definition).includes(progress.topic)
     ) {
+      if (byteLength > DEAD_LETTER_BYTES_MAX) this.recordDiscarded(progress, delivery.record!)
       this.#addHistoryRecord(historyRecord)
       this.#pending.statusEvents.push(statusEvent)
       onSubmitted()
     } else {
       const deadLetter = addressDeadLetter(progress, record)
+      const deadLetterBytes = contentBytes(record)
+      addTo(this.#deadLetterBytes, id, deadLetterBytes)
+      this.disableIfFull(webhook)
       this.#pending.deadLetters.push({
         progress,
         deadLetter,
         historyRecord,
         statusEvent,
         byteLength,
-        onSubmitted,
+        onSubmitted: () => {
+          addTo(this.#deadLetterBytes, id, -deadLetterBytes)
+          onSubmitted()
+        },
       })
     }
     this.#scheduleCommit()
@@ -272,6 +347,8 @@ export class ProgressCommitter {
 
   async #commit(): Promise<void> {
     if (this.#isClosed) return
+    for (const [progress, discarded] of this.#discarded) this.#logMissed(progress, discarded, discarded)
+    this.#discarded.clear()
     const batch = this.#takeBatch()
     const { historyRecords, deadLetters, pauses, failing, droppedCursors, removedSources } = batch
     for (const deadLetter of deadLetters) {
@@ -302,6 +379,7 @@ export class ProgressCommitter {
       historyRecords: [...historyRecords, ...deadLetters.map((entry) => entry.historyRecord)],
       deadLetters: deadLetters.map(({ deadLetter }) => deadLetter),
       statusEvents: [...batch.statusEvents, ...deadLetters.map((entry) => entry.statusEvent)],
+      undelivered: [...batch.undelivered, ...deadLetters.map(toUndeliveredChange)],
     })
     const isAccepted = decided?.kind === 'accepted'
     for (const progress of partitions) progress.completeUpdate(isAccepted)
@@ -355,7 +433,8 @@ export class ProgressCommitter {
 
   get #hasMore(): boolean {
     const { historyRecords, deadLetters, pauses, failing, droppedCursors, removedSources } = this.#pending
-    const queuedCount = historyRecords.length + droppedCursors.length + removedSources.length
+    const queuedCount =
+      historyRecords.length + droppedCursors.length + removedSources.length + this.#pending.undelivered.length
     const count =
       this.#dirty.size + pauses.size + failing.size + queuedCount + this.#pending.statusEvents.length
     if (count > 0 || deadLetters.length === 0) return count > 0
@@ -374,6 +453,7 @@ export class ProgressCommitter {
     const partitions = new Set<PartitionProgress>()
     let byteLength = 0
     let isFull = false
+    this.#waitingForTopic.clear()
     const accepts = this.#createCapacityCheck()
     for (const entry of deadLetters) {
       const { progress } = entry
@@ -388,7 +468,8 @@ export class ProgressCommitter {
       const isAccepted = accepts(entry.deadLetter)
       const isWritable = isAccepted === true && this.#canWrite(entry.deadLetter)
       if (isAccepted === null)
-        this.#dependencies.lookups.createTopic(entry.deadLetter.topic, entry.deadLetter.owner)
+        this.#dependencies.lookups.createTopic(entry.deadLetter.topic, entry.deadLetter.owner, true)
+      if (isAccepted === null) this.#waitingForTopic.add(progress.dispatcher.id)
       const addedBytes =
         entry.byteLength + (partitions.has(progress) ? 0 : progress.uncommittedCount * DELIVERY_ENTRY_BYTES)
       // Once a dead letter does not fit, defer all later ones to preserve their order.
@@ -471,6 +552,7 @@ export class ProgressCommitter {
       failing: new Map([...batch.failing, ...newer.failing]),
       droppedCursors: [...batch.droppedCursors, ...newer.droppedCursors],
       removedSources: [...batch.removedSources, ...newer.removedSources],
+      undelivered: [...batch.undelivered, ...newer.undelivered],
     }
   }
 }
@@ -478,6 +560,13 @@ export class ProgressCommitter {
 function addressDeadLetter(progress: PartitionProgress, record: EffectRecord): DeadLetter {
   const { definition, owner } = progress.dispatcher.webhook
   return { topic: webhookDeadLetterTopic(definition, progress.topic), record, origin: progress.source, owner }
+}
+
+function toUndeliveredChange({
+  statusEvent: { id, instance },
+  deadLetter,
+}: PendingDeadLetter): UndeliveredChange {
+  return { id, instance, deadLetterBytes: contentBytes(deadLetter.record) }
 }
 
 function emptyChanges(): PendingChanges {
@@ -489,6 +578,7 @@ function emptyChanges(): PendingChanges {
     failing: new Map(),
     droppedCursors: [],
     removedSources: [],
+    undelivered: [],
   }
 }
 

@@ -11,7 +11,7 @@ import { WebhookSigner } from '../message/build-request.ts'
 import { messageIdOf } from '../message/message-id.ts'
 import type { Webhook, WebhookLiveStatus } from '../state/commands.ts'
 import type { DeliveryCursor } from '../state/delivery-cursor.ts'
-import type { DeliveryAttempt } from './attempt-record.ts'
+import type { DeliveryAttempt, UnsentReason } from './attempt-record.ts'
 import { OrderingQueues, orderingKeyOf } from './ordering-queues.ts'
 import {
   createDelivery,
@@ -77,6 +77,8 @@ const POSTPONE_MS = 1_000
 const READ_AHEAD_MARGIN = 500
 /** The number of records that are loaded at a time when an entire ordering queue is dead-lettered. */
 const DEAD_LETTER_CHUNK_SIZE = 100
+/** A webhook stops reading expired records when this many dead letters wait for their commit. */
+const EXPIRED_PENDING_MAX = 500
 /**
  * The longest backoff of a record that a webhook's receiver has throttled. `THROTTLES_MAX` such backoffs last
  * about a day.
@@ -86,8 +88,6 @@ const THROTTLES_MAX = 288
 
 /** A longer event type is truncated in the attempt log. */
 const EVENT_TYPE_LENGTH_MAX = 200
-
-const PARKED_FULL = { error: 'parked_full' } as const
 
 /**
  * Delivers the records of one webhook. Enforces its ordering, concurrency and rate limits, and retries or
@@ -105,6 +105,8 @@ export class WebhookDispatcher {
   readonly #prefetcher: RecordPrefetcher
   /** The number of deliveries whose dead letters have not been submitted for commit yet. */
   #pendingDeadLetters = 0
+  /** The number of running calls of `#deadLetterQueue`. */
+  #deadLetterQueueCount = 0
   #inFlight = 0
   #loadCount = 0
   /**
@@ -172,6 +174,17 @@ export class WebhookDispatcher {
     return isFull
   }
 
+  /**
+   * Whether the dispatcher cannot dead-letter more expired records now. Older ones go first, so that a redrive keeps
+   * their order. `onCapacity` is called when no dead letter is left.
+   */
+  get isDeadLetterQueueFull(): boolean {
+    if (this.#pendingDeadLetters === 0) return false
+    const { committer, records } = this.#dependencies
+    if (this.#deadLetterQueueCount > 0 || this.#pendingDeadLetters >= EXPIRED_PENDING_MAX) return true
+    return committer.hasManyDeadLetters || !records.hasCapacity(this.#webhook)
+  }
+
   /** Whether the webhook reads past the records that it holds, to find some that the receiver accepts. */
   get #isReadingAhead(): boolean {
     return this.#receiver.needsNewerRecords || this.#ready.isBypassing
@@ -202,11 +215,36 @@ export class WebhookDispatcher {
     const { definition } = this.#webhook
     const delivery = createDelivery(progress, offset, orderingKeyOf(definition, progress, record))
     const { records } = this.#dependencies
+    if (progress.isExpiring && !this.#dependencies.isDenied(this.#webhook)) {
+      records.retain(delivery, record)
+      progress.add(delivery)
+      this.#pendingDeadLetters++
+      void this.#deadLetterUnsent(delivery, 'expired')
+      return
+    }
     if (!this.#isReadingAhead && records.canRetain(this.#webhook, record)) records.retain(delivery, record)
     progress.add(delivery)
     this.#enqueue(delivery)
     this.#enforceParkedLimit()
     this.dispatch()
+  }
+
+  /**
+   * Dead-letters the queued deliveries of a partition that are before `offset`. One that is in flight is left for
+   * the next retention check.
+   */
+  expire(progress: PartitionProgress, offset: number): void {
+    const isExpired = (delivery: WebhookDelivery): boolean =>
+      delivery.progress === progress && delivery.offset < offset && !delivery.isInFlight
+    if (![...progress.deliveries.values()].some(isExpired)) return
+    const expired = [
+      ...this.#orderingQueues.removeParked(isExpired),
+      ...this.#ready.remove(isExpired),
+      ...this.#retries.remove(isExpired),
+    ].sort((a, b) => a.offset - b.offset)
+    // Records that are in memory would overtake those that have to be loaded.
+    for (const delivery of expired) this.#dependencies.records.release(delivery)
+    void this.#deadLetterQueue(expired, 'expired')
   }
 
   /** Queues the unfinished deliveries of a stored cursor, such as after a restart or failover. */
@@ -343,8 +381,7 @@ export class WebhookDispatcher {
     else this.#ready.take(delivery, this.#receiver.isProbing)
     if (isRetry(delivery) && this.#isBeingReplayed(delivery)) this.#postpone(delivery)
     else if (delivery.record === null) void this.#load(delivery)
-    else if (this.filter.isForeign(delivery.record) || this.#dependencies.isErased?.(delivery.record))
-      this.#skipDeletedRecord(delivery)
+    else if (this.#isWithheld(delivery.record)) this.#skipDeletedRecord(delivery)
     else void this.#send(delivery, delivery.record)
     return true
   }
@@ -591,26 +628,35 @@ export class WebhookDispatcher {
     )
     if (queue.length === 0) return
     this.#retries.cancel(queue[0]!)
-    this.#pendingDeadLetters += queue.length
-    void this.#deadLetterQueue(queue)
+    void this.#deadLetterQueue(queue, 'parked_full')
   }
 
   /**
    * Dead-letters records without sending them. Works in chunks, because each record is loaded and stays in
    * memory until it is submitted.
    */
-  async #deadLetterQueue(queue: readonly WebhookDelivery[]): Promise<void> {
+  async #deadLetterQueue(queue: readonly WebhookDelivery[], reason: UnsentReason): Promise<void> {
+    this.#pendingDeadLetters += queue.length
+    this.#deadLetterQueueCount++
     for (const chunk of chunksOf(queue, DEAD_LETTER_CHUNK_SIZE))
-      await Promise.all(chunk.map((delivery) => this.#deadLetterParked(delivery)))
+      await Promise.all(chunk.map((delivery) => this.#deadLetterUnsent(delivery, reason)))
+    this.#deadLetterQueueCount--
+    this.onCapacity()
   }
 
-  async #deadLetterParked(delivery: WebhookDelivery): Promise<void> {
-    const { environment, loader, records } = this.#dependencies
+  async #deadLetterUnsent(delivery: WebhookDelivery, reason: UnsentReason): Promise<void> {
+    const { committer, environment, loader, records } = this.#dependencies
     const record = delivery.record ?? (await loader.load(delivery))
-    if (this.#isClosed || delivery.progress.isRemoved || record === null) {
+    if (this.#isClosed || delivery.progress.isRemoved || record === null || this.#isWithheld(record)) {
       this.#pendingDeadLetters--
       if (this.#isClosed || delivery.progress.isRemoved) records.release(delivery)
       else this.#skipDeletedRecord(delivery)
+      return
+    }
+    if (reason === 'expired' && committer.disableIfFull(this.#webhook)) {
+      this.#pendingDeadLetters--
+      committer.recordDiscarded(delivery.progress, record)
+      this.#finish(delivery)
       return
     }
     if (delivery.record === null) records.retain(delivery, record)
@@ -622,7 +668,17 @@ export class WebhookDispatcher {
       durationMs: 0,
       number: delivery.attempts,
     }
-    await this.#submitDeadLetter(delivery, { ...attempt, nextMs: null, state: 'dead', outcome: PARKED_FULL })
+    await this.#submitDeadLetter(delivery, {
+      ...attempt,
+      nextMs: null,
+      state: 'dead',
+      outcome: { error: reason },
+    })
+  }
+
+  /** Returns whether a record must be neither sent nor copied, because it is erased or belongs to another tenant. */
+  #isWithheld(record: SourceRecord): boolean {
+    return this.filter.isForeign(record) || this.#dependencies.isErased?.(record) === true
   }
 
   /**
@@ -636,6 +692,7 @@ export class WebhookDispatcher {
         this.#pendingDeadLetters--
         this.#finish(delivery)
         this.dispatch()
+        if (this.#pendingDeadLetters === 0) this.onCapacity()
         resolve()
       })
     })
@@ -643,7 +700,7 @@ export class WebhookDispatcher {
 
   /** Finishes a delivery whose record was deleted by retention, and logs it as missed. */
   #skipDeletedRecord(delivery: WebhookDelivery): void {
-    this.#dependencies.committer.recordMissed(delivery.progress, 1)
+    this.#dependencies.committer.recordMissed(delivery.progress, delivery.offset, delivery.offset + 1)
     this.#finish(delivery)
   }
 

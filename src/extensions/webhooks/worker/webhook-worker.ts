@@ -21,6 +21,7 @@ import { PartitionProgress } from './partition-progress.ts'
 import { type PartitionScanDependencies, PartitionScanManager } from './partition-scan.ts'
 import { ProgressCommitter } from './progress-committer.ts'
 import { DeliveryRecordCache } from './record-cache.ts'
+import { RecordExpiry } from './record-expiry.ts'
 import { RecordLoader } from './record-loader.ts'
 import { WebhookDispatcher } from './webhook-dispatcher.ts'
 
@@ -61,6 +62,7 @@ export class WebhookWorker implements ServiceWorker {
   #keyIds = ''
   #undecryptableCount = 0
   readonly #committer: ProgressCommitter
+  readonly #expiry: RecordExpiry
   readonly #loader: RecordLoader
   readonly #records: DeliveryRecordCache
   readonly #pendingRequests = new Set<PendingRequest>()
@@ -116,8 +118,16 @@ export class WebhookWorker implements ServiceWorker {
       environment,
       keyring,
       onPositionChanged: (progress) => this.#committer.markDirty(progress),
-      onRecordsMissed: (progress, count) => this.#committer.recordMissed(progress, count),
+      onRecordsMissed: (progress, end) => this.#committer.recordMissed(progress, progress.position, end),
     }
+    this.#expiry = new RecordExpiry({
+      ...context,
+      store,
+      committer: this.#committer,
+      running: this.#running,
+      scans: this.#scans,
+    })
+    store.retention = this.#expiry
     store.onChange = (id) => this.#markChanged(id)
     store.canDecrypt = (webhook) => this.#cipher.decrypt(webhook) !== null
     store.statusOf = (id) => this.#running.get(id)?.dispatcher.status ?? null
@@ -130,6 +140,7 @@ export class WebhookWorker implements ServiceWorker {
   close(): void {
     this.#isClosed = true
     this.#pollTask.close()
+    this.#expiry.close()
     this.#committer.close()
     this.#loader.close()
     for (const scans of this.#scans.values()) scans.close()
@@ -340,6 +351,7 @@ export class WebhookWorker implements ServiceWorker {
       partitions: new Map(),
     }
     this.#running.set(id, running)
+    this.#expiry.keepDeadLetterTopic(stored.webhook)
     const { dispatcher, partitions } = running
     const previousFilter = dispatcher.filter
     const desired = this.#sourcesOf(stored)
@@ -364,7 +376,9 @@ export class WebhookWorker implements ServiceWorker {
   /** Starts or stops reading a partition, depending on whether its webhook is paused. */
   #reconcileScan(progress: PartitionProgress, hasFilterChanged: boolean): void {
     const scans = this.#scansOf(progress)
-    if (progress.dispatcher.webhook.pause !== null) scans.stopReading(progress)
+    const { id, webhook } = progress.dispatcher
+    const isStopped = progress.isExpiring ? this.#store.denied.has(id) : webhook.pause !== null
+    if (isStopped) scans.stopReading(progress)
     else if (progress.scan === null) scans.startReading(progress)
     // Rejoin, because subscribers are indexed by their filter.
     else if (hasFilterChanged) progress.scan.join(progress)

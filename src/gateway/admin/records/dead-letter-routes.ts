@@ -12,15 +12,14 @@ import {
   toRedriveRecord,
 } from '../../../kafka-client/retries/dead-letter.ts'
 import {
-  DEAD_LETTER_TOPIC_NAME,
   describeDeadLetterPartitions,
   isDeadLetterTopic,
-  redriveGroupId,
   summarizeDeadLetters,
 } from '../../../kafka-client/retries/dead-letter-topic.ts'
 import { readOriginalRecord } from '../../../kafka-client/retries/original-record.ts'
 import { Redrive, RedriveError } from '../../../kafka-client/retries/redrive.ts'
 import type { Scanner } from '../../../kafka-client/search/record-scan.ts'
+import { DEAD_LETTER_TOPIC_NAME, redriveGroupId } from '../../../model/formats/dead-letter-topics.ts'
 import { httpProblemError } from '../../http/problem.ts'
 import { EXAMPLE_RECORD } from '../../http/record-routes.ts'
 import { TOPIC_PARAMETERS } from '../../http/record-schemas.ts'

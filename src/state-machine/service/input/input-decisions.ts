@@ -105,6 +105,8 @@ export function decideSourceStart<Command, Event, Reply>(
   const events =
     adapter.machine.retention?.references?.deletedBefore(source, startOffset, isClientDeletion) ?? []
   const isPartial = events.length > 0
+  if (Math.max(neededFrom, startOffset) < desiredStartOffset && isPausedOnly !== true)
+    adapter.machine.retention?.expire?.(source, desiredStartOffset)
   if (neededFrom < desiredStartOffset)
     adapter.machine.retention?.references?.relocateRecords(source, startOffset, desiredStartOffset, context)
   return { ...serviceDecision(events), replies: [{ requestId, reply: { neededFrom, isPartial } }] }
