@@ -81,6 +81,10 @@ export async function recoverFiles(
   const losses = await recoverOffline(fileSystem, directory, {
     acceptsLoss: mayGiveUp,
     includes,
+    onTornWalWrite(path, position) {
+      const message = 'incomplete write; a replay of the write-ahead log discards it'
+      if (isDataDirectory) findings.push({ kind: 'torn', path, position, message, repairs: [] })
+    },
     async beforeTruncation(write) {
       const finding = tornWriteFinding(write)
       findings.push(finding)

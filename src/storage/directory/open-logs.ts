@@ -71,6 +71,7 @@ export async function recoverLogs(options: OpenLogsOptions, context: LogContext)
   const { fileSystem, journal } = context
   const { path, offline } = options
   const losses = await replayWal(context, path, {
+    onTornWrite: offline?.onTornWalWrite,
     acceptsLoss: offline?.acceptsLoss === true,
     waitsForSpace: offline === undefined,
     checkOwner: createOwnerCheck(fileSystem, path, journal),

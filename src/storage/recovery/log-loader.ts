@@ -60,6 +60,8 @@ export interface OfflineRecovery {
   /** Selects the logs to recover, by the name of their directory. */
   includes(name: string): boolean
   beforeTruncation?(write: TornWrite): Promise<void>
+  /** Called for an incomplete last write of the write-ahead log. */
+  readonly onTornWalWrite?: (path: string, position: number) => void
 }
 
 interface OpenLogRequest {

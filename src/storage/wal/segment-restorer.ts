@@ -53,6 +53,7 @@ export class SegmentRestorer {
   #isLive = false
   #hasFirstWrite = false
   #hasFailed = false
+  #isSynced = false
   /** The end of the entries so far. If the last one has no batches, `position` is that of its start. */
   #end: { position: number; offset: number }
   /** The start of the first bytes that are in no valid entry, and may have been in a lost one. */
@@ -87,22 +88,30 @@ export class SegmentRestorer {
     this.#hasFirstWrite ||= position === 0
   }
 
+  /** Writes batches, and syncs them before it closes the file. A later descriptor could miss a write-back error. */
   write(runs: Iterable<Run>): Promise<void> {
     return this.#use(async (file) => {
       for (const run of runs) await this.#context.retryWrite(this.path, () => this.#writeRun(file, run))
+      await this.#sync(file)
     })
   }
 
   /** Verifies what `damage` may have affected, and syncs the file. Records any loss in the journal. */
   async finish(damage: WalDamage | null): Promise<void> {
-    const { path, last } = this
+    const { last } = this
     await this.#use(async (file) => {
       const intactEnd = await this.#verify(file, damage?.lostBytesMax ?? 0)
       // Later entries of any log may be lost too. Log recovery verifies the rest of the file.
       if (intactEnd < last.endOffset || damage?.isAttributed === false) this.#recordDamage(intactEnd)
-      await file.sync().catch((error: unknown) => Promise.reject(asFatalError(error, path)))
+      // A verification rewrites what it reads.
+      if (!this.#isSynced || this.#gap !== null) await this.#sync(file)
     })
     if (!this.isComplete) this.#recordDamage(last.baseOffset)
+  }
+
+  async #sync(file: OpenFile): Promise<void> {
+    await file.sync().catch((error: unknown) => Promise.reject(asFatalError(error, this.path)))
+    this.#isSynced = true
   }
 
   /** Runs `work`, unless the file is absent or cannot take the entries. */

@@ -1,5 +1,6 @@
 import { describe, expect, it, vi } from 'vitest'
 import { KeyStreamMonitor } from '../../../test/support/fakes/key-stream-monitor.ts'
+import { recordingLogger } from '../../../test/support/fakes/recording-logger.ts'
 import {
   append,
   appendFlushed,
@@ -121,6 +122,56 @@ it.each(['/data/t-0', SEGMENT])('does not rebuild the journal until %s is back',
     )
   await disk.rename('/aside', path)
   expect((await openDirectory(disk)).get('t', 0)!.endOffset).toBe(3)
+})
+
+describe('the last round', () => {
+  /** Flips a bit at `position` of the last round, unless that is null. */
+  async function crashWithDamageAt(position: number | null) {
+    const disk = (await start()).disk.crash()
+    const path = (await listNeededWalFiles(disk, '/data'))[0]!
+    const { end, last } = (await scanWalFile(disk, path, true)).spans.at(-1)!
+    const roundStart = end - alignToPage(last.byteLength)
+    const bytes = Buffer.from(disk.peek(path))
+    if (position !== null) bytes[roundStart + position]! ^= 1
+    await writeFileAndSync(disk, path, bytes)
+    return { disk, path, roundStart }
+  }
+
+  it.each([0, 17, 30, 100, null])('is reported if it is discarded (damage at %s)', async (position) => {
+    const { disk, path, roundStart } = await crashWithDamageAt(position)
+    const { logger, lines } = recordingLogger('warn')
+    await openDirectory(disk, { logger })
+    const report = `discarded an incomplete write of the write-ahead log path=${path} position=${roundStart}`
+    expect(lines.filter((line) => line.includes(report))).toHaveLength(position === null ? 0 : 1)
+  })
+
+  it('is reported to the offline tools too', async () => {
+    const { disk, path, roundStart } = await crashWithDamageAt(100)
+    const onTornWalWrite = vi.fn()
+    await recoverOffline(disk, '/data', { acceptsLoss: false, includes: () => false, onTornWalWrite })
+    expect(onTornWalWrite.mock.calls).toEqual([[path, roundStart]])
+  })
+})
+
+it('keeps the WAL if only the descriptor that has written a segment reports the write error', async () => {
+  const disk = (await start()).disk.crash()
+  const failing = wrapFileSystem(disk, {
+    async open(path, ...rest) {
+      const file = await disk.open(path, ...rest)
+      let hasWritten = false
+      return path !== SEGMENT
+        ? file
+        : wrapFile(file, {
+            write(buffers, position) {
+              hasWritten = true
+              return file.write(buffers, position)
+            },
+            sync: () => (hasWritten ? Promise.reject(new StorageError('io', path, 'EIO')) : file.sync()),
+          })
+    },
+  })
+  await expect(replayWalOffline(failing, '/data', false)).rejects.toThrow('EIO')
+  expect(await listWalFiles(disk, '/data')).toHaveLength(1)
 })
 
 describe('a truncated WAL file', () => {

@@ -37,6 +37,8 @@ interface ReplayOptions {
   readonly waitsForSpace: boolean
   /** Rejects if the directory with the log's name belongs to another log. */
   checkOwner(group: JournalGroup): Promise<void>
+  /** Called for an invalid last round, which the replay discards. */
+  readonly onTornWrite?: ((path: string, position: number) => void) | undefined
   /** Returns the topic ID that a partition directory stores. */
   readTopicId(name: string): Promise<Uuid | null>
 }
@@ -123,6 +125,7 @@ class Replay {
         path: damage.path,
         position: damage.position,
       })
+    else this.#reportTornWrites()
     await forEachConcurrently(segments, this.#timeSlice, async ({ path, group }) => {
       if (group !== null) await this.#options.checkOwner(group)
       await throwIfEncryptedSegment(fileSystem, path)
@@ -147,6 +150,19 @@ class Replay {
     await fileSystem.syncDirectory(directory)
     logger.info('write-ahead log replayed', { path: directory, segments: segments.length })
     return this.#losses
+  }
+
+  #reportTornWrites(): void {
+    for (const { path, tornTail: position } of this.#files) {
+      if (position === null) continue
+      this.#context.logger.warn('discarded an incomplete write of the write-ahead log', {
+        path,
+        position,
+        action:
+          'none after a crash; if the disk is faulty, check all partitions for the loss of their last records',
+      })
+      this.#options.onTornWrite?.(path, position)
+    }
   }
 
   /** Throws `error`, unless the caller accepts the loss. */

@@ -41,6 +41,8 @@ export interface ScannedFile {
   readonly hasReadError: boolean
   /** Whether rounds after the last valid one may be missing, in a way that no torn write explains. */
   readonly isTruncated: boolean
+  /** The position of an invalid round after the last valid one. A torn write and later corruption look alike there. */
+  readonly tornTail: number | null
 }
 
 /** The rounds that a WAL has lost, other than by a torn write. */
@@ -169,8 +171,20 @@ export function scanWalFile(fileSystem: FileSystem, path: string, hasMarker: boo
           ? partial
           : null
     const isTruncated = hasLostFirstWrite || (last !== undefined && byteLength < (endsIn?.fileBytes ?? 0))
-    return { path, salt, byteLength, spans, unreadableTail, hasReadError, isTruncated }
+    const tornTail = partial !== null || (await followsWithOtherSalt(window, end, last)) ? end : null
+    return { path, salt, byteLength, spans, unreadableTail, hasReadError, isTruncated, tornTail }
   })
+}
+
+/** Recognizes the round after `last` by its number, in case its salt is corrupt. A reused file has only lower numbers. */
+async function followsWithOtherSalt(
+  window: FileWindow,
+  position: number,
+  last: RoundHeader | undefined,
+): Promise<boolean> {
+  const header = await window.read(position, position + ROUND_HEADER_BYTES)
+  const number = decodeRoundHeader(header, header.subarray(0, SALT_BYTES))?.number
+  return last !== undefined && number === last.number + 1
 }
 
 /**
