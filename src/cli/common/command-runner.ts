@@ -1,10 +1,12 @@
 import { Command, Option } from 'commander'
 import { keepProcessAlive } from '../../base/environment.ts'
-import { EXIT_OK } from './cli-error.ts'
+import { messageOf } from '../../base/errors.ts'
+import { CliError, EXIT_OK } from './cli-error.ts'
 import type { CommandContext, HttpContext } from './command-context.ts'
 import { type CliSession, type GlobalOptions, printError, withSession } from './connection/cli-session.ts'
 import type { Io } from './io/io.ts'
 import { Output } from './io/output.ts'
+import { SECRET_PRINTING_COMMANDS } from './io/private-output.ts'
 
 const HELP_WIDTH_MAX = 100
 
@@ -21,6 +23,16 @@ type Action<Context, Args extends unknown[] = []> = (context: Context, ...args: 
 
 // biome-ignore lint/suspicious/noConfusingVoidType: `undefined` would reject `Promise<void>` functions
 type ActionResult = number | void
+
+function restrictOutput(io: Io): void {
+  try {
+    io.restrictOutput()
+  } catch (error) {
+    throw new CliError(
+      `cannot make the output file private (${messageOf(error)}): the command prints a secret, so redirect it to a file that you own, or to a pipe`,
+    )
+  }
+}
 
 /** Runs a command's action and stores the resulting exit code. */
 export class CommandRunner {
@@ -75,7 +87,11 @@ export class CliCommand extends Command {
     return this.action(() => {
       const args = [...this.processedArgs, this.opts()] as Args
       const { json = false } = this.optsWithGlobals<GlobalOptions>()
-      return this.#runner.run(json, (context) => action(context, ...args))
+      return this.#runner.run(json, (context) => {
+        if (SECRET_PRINTING_COMMANDS.includes(`${this.parent?.name()} ${this.name()}`))
+          restrictOutput(context.io)
+        return action(context, ...args)
+      })
     })
   }
 

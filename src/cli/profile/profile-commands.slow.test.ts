@@ -1,4 +1,4 @@
-import { existsSync, readFileSync } from 'node:fs'
+import { chmodSync, existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
@@ -31,6 +31,15 @@ describe('profile', () => {
     const { io, output, content } = await captureToFile(name)
     expect(content).toHaveProperty(member)
     expect(io.outText).toBe(`${output}\n`)
+  })
+
+  it('writes a file that only its owner can read, also if the file exists', async () => {
+    const { output } = await captureToFile('heap')
+    expect(statSync(output).mode & 0o777).toBe(0o600)
+    writeFileSync(output, '')
+    chmodSync(output, 0o644)
+    await captureToFile('heap')
+    expect(statSync(output).mode & 0o777).toBe(0o600)
   })
 
   it('supports JSON output', async () => {

@@ -1,6 +1,4 @@
-import { createWriteStream } from 'node:fs'
-import { rm } from 'node:fs/promises'
-import { pipeline } from 'node:stream/promises'
+import { open, rm } from 'node:fs/promises'
 import { InvalidArgumentError } from 'commander'
 import { messageOf } from '../../base/errors.ts'
 import { CliError, EXIT_OK } from '../common/cli-error.ts'
@@ -10,6 +8,7 @@ import { BrokerHttpError } from '../common/http/broker-http-error.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
 import type { Io } from '../common/io/io.ts'
 import { formatJson } from '../common/io/json-output.ts'
+import { OWNER_ONLY_MODE, restrictToOwner } from '../common/io/private-output.ts'
 
 /** The supported profile types, keyed by their path under `/debug/profile/`. */
 const PROFILES = {
@@ -62,14 +61,19 @@ export async function captureProfile(
   return EXIT_OK
 }
 
-/** Streams a profile to a file. Deletes the file on failure, because a partial profile is unusable. */
+/** Streams a profile to a private file. Deletes the file on failure, because a partial profile is unusable. */
 async function saveProfile(chunks: AsyncGenerator<Buffer>, output: string): Promise<void> {
   // A rejected request must leave an existing file unchanged.
   const { value: firstChunk = '' } = await chunks.next()
   try {
-    const file = createWriteStream(output)
-    file.write(firstChunk)
-    await pipeline(chunks, file)
+    const file = await open(output, 'w', OWNER_ONLY_MODE)
+    try {
+      restrictToOwner(file.fd)
+      await file.writeFile(firstChunk)
+      for await (const chunk of chunks) await file.writeFile(chunk)
+    } finally {
+      await file.close()
+    }
   } catch (error) {
     await rm(output, { force: true })
     throw new CliError(`cannot write ${output}: ${messageOf(error)}`)

@@ -11,8 +11,7 @@ import {
 } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { CliError } from '../common/cli-error.ts'
-
-const OWNER_ONLY_MODE = 0o600
+import { OWNER_ONLY_MODE } from '../common/io/private-output.ts'
 
 /**
  * Creates a directory and its missing parents. Node's recursive mkdir is avoided because it can hang on paths

@@ -45,6 +45,8 @@ export class FakeIo implements Io {
 
   lowerPriority(): void {}
 
+  restrictOutput(): void {}
+
   ignoreOutputErrors(): void {
     this.outlivesReaders = true
   }

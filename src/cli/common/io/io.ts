@@ -3,6 +3,7 @@ import { type Environment, systemEnvironment } from '../../../base/environment.t
 import { withTimeout } from '../../../base/timing.ts'
 import { EXIT_FAILED } from '../cli-error.ts'
 import { lowerPriority } from './lower-priority.ts'
+import { restrictToOwner } from './private-output.ts'
 
 /**
  * A CLI command's access to the standard streams, signals and environment. `out` writes data to stdout, and
@@ -17,6 +18,8 @@ export interface Io {
   readonly stderrColour: boolean
   /** Writes data to stdout. Resolves when the stream can accept more. */
   out(data: string | Buffer): Promise<void>
+  /** Gives stdout the mode 0600 if it is a file. Throws if that fails. */
+  restrictOutput(): void
   /** Writes a one-line message for the user to stderr. */
   log(line: string): void
   /**
@@ -73,6 +76,7 @@ export function processIo(): Io {
     stdoutColour: supportsColour(stdout, env),
     stderrColour: supportsColour(stderr, env),
     out: (data) => writeAll(stdout, data),
+    restrictOutput: () => restrictToOwner(stdout.fd),
     log(line) {
       setStatus('')
       stderr.write(`${line}\n`)
