@@ -3,9 +3,10 @@ import { BACKUPS } from './backups-entry.ts'
 import type { ClusterState } from './cluster-entry.ts'
 import { LINEAGE } from './cluster-lineage.ts'
 import { ERASURES } from './erasure-entry.ts'
+import { LINK_HISTORY } from './link-history-entry.ts'
 import { WRITE_FENCE } from './write-fence.ts'
 
-const ENTRY_TYPES = [ERASURES, ARCHIVE_STATES, ARCHIVE_IDENTITY, WRITE_FENCE, LINEAGE, BACKUPS]
+const ENTRY_TYPES = [ERASURES, ARCHIVE_STATES, ARCHIVE_IDENTITY, WRITE_FENCE, LINEAGE, BACKUPS, LINK_HISTORY]
 
 /** Returns the names of the entries of the cluster state that do not match their schema. */
 export function invalidEntryNames(image: ClusterState): string[] {

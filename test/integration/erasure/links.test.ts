@@ -116,6 +116,42 @@ it.each(['promoted', 'deleted at the source'])(
   },
 )
 
+async function expectNeverDone(report: () => string | undefined, mirror: LinkedCluster, warning: RegExp) {
+  await eventually(async () =>
+    expect(erasuresOf(partsOf(mirror).metadata.image)).toMatchObject([{ completion: { removedDisks: [] } }]),
+  )
+  await mirror.expectProblem('orders', warning)
+  await mirror.nextRound()
+  expect(report()).toBe('pending')
+}
+
+it('reports no request as done while a topic has the records of a deleted link', async () => {
+  const [a, b] = await Promise.all([start(), start()])
+  await a.create('orders', 1)
+  await b.mirror(a)
+  for (const step of ['failover l', 'delete l']) expect(await b.link(step)).toMatchObject({ exitCode: 0 })
+  await a.create('payments', 1)
+  await b.mirror(a, '--topics payments')
+  const report = await erase(a)
+  await expectNeverDone(report, b, /reports none as done/)
+  expect(await hasRecordsOf(b, a)).toBe(true)
+  await deleteTopic(b.kafka, 'orders')
+  await untilDone(report)
+})
+
+it('does not report a request for an earlier source topic as done in an attached topic', async () => {
+  const [a, b] = await Promise.all([start(), start()])
+  await b.create('orders')
+  const report = await erase(b)
+  await eventually(async () => expect(erasuresOf(partsOf(b).metadata.image, true)).toEqual([]))
+  await deleteTopic(b.kafka, 'orders')
+  await a.create('orders', 1)
+  await b.mirror(a)
+  for (const step of ['failover l', 'delete l']) expect(await b.link(step)).toMatchObject({ exitCode: 0 })
+  await a.mirror(b, '--topics orders --attach')
+  await expectNeverDone(report, a, /earlier topic with this name/)
+})
+
 /** Stops a mirror of five records, whose source then reports that each request ends at offset 2. */
 async function startStoppedMirror(state: MirrorStopped['state']) {
   const [a, b] = await Promise.all([start(), start()])

@@ -1,6 +1,6 @@
 import { assert } from '../../../base/assert.ts'
 import { getOrCreate, sumBy } from '../../../base/collections.ts'
-import type { Erasure, ReportState } from '../../../model/broker/erasure.ts'
+import type { Erasure, ErasureTopic, ReportState } from '../../../model/broker/erasure.ts'
 
 /* The decisions of `ErasureCopier`, without I/O. */
 
@@ -14,7 +14,7 @@ const LENGTH_MAX = 4 * 1024 * 1024
 interface LocalRequest {
   readonly id: string
   /** The topics' `id` is in Kafka's text form. */
-  readonly topics: readonly { readonly id: string }[]
+  readonly topics: readonly (Partial<ErasureTopic> & { readonly id: string })[]
   readonly completion: object | null
 }
 
@@ -51,25 +51,37 @@ export interface ErasureStep<Topic> {
  *
  * A report of `done` cannot be taken back, so it needs three proofs:
  * - This cluster has completed a copy of the request, and of each follow-up, for every local topic that they cover.
+ *   The copy of a request for an earlier source topic has no offsets. It proves nothing about attached records.
  * - The source has completed the request. Until then, it can add follow-ups, and a new mirror can fetch the records.
  * - The source has listed the requests of every topic that the link has brought here.
  */
 export class ErasurePlan<Topic> {
   /** By topic ID, the digests of the listings that need no more work. The source omits them while they are current. */
   readonly settled = new Map<string, string>()
+  /** The attached topics that keep an awaited request from being done, because its copy has no offsets for them. */
+  readonly uncovered = new Set<Topic>()
   /** By origin and then by topic ID, the state of the local copy. */
-  readonly #copies = new Map<string, Map<string, 'open' | 'complete'>>()
+  readonly #copies = new Map<string, Map<string, 'open' | 'empty' | 'complete'>>()
   readonly #requests = new Map<string, { topic: Topic; reportState: ReportState; missing: Set<Topic> }>()
   /** The IDs of the requests that lack one of the first two proofs. */
   readonly #unproven = new Set<string>()
 
-  /** @param local the valid local requests. An invalid copy thus counts as missing, and is never reported as done. */
-  constructor(local: readonly LocalRequest[]) {
+  /**
+   * @param local the valid local requests. An invalid copy thus counts as missing, and is never reported as done.
+   * @param attachedIds the local topics that had records before a link attached them
+   */
+  constructor(local: readonly LocalRequest[], attachedIds: ReadonlySet<string> = new Set()) {
     for (const { id, topics, completion } of local) {
       const states = getOrCreate(this.#copies, id.slice(0, ORIGIN_LENGTH), () => new Map())
       // A topic has two copies after a failback. The request is done only when both are.
-      for (const topic of topics)
-        if (states.get(topic.id) !== 'open') states.set(topic.id, completion === null ? 'open' : 'complete')
+      for (const topic of topics) {
+        const isEmpty =
+          attachedIds.has(topic.id) &&
+          !topic.coversAll &&
+          (topic.sourceEndOffsets ?? topic.endOffsets)?.length === 0
+        const state = completion === null ? 'open' : isEmpty ? 'empty' : 'complete'
+        if (state === 'open' || (states.get(topic.id) ?? 'empty') === 'empty') states.set(topic.id, state)
+      }
     }
   }
 
@@ -95,6 +107,7 @@ export class ErasurePlan<Topic> {
       }))
       const copy = copies?.get(topicId) ?? 'missing'
       if (copy === 'missing') request.missing.add(topic)
+      if (copy === 'empty' && awaitsReport(reportState)) this.uncovered.add(topic)
       if (copy !== 'complete' || !isComplete) this.#unproven.add(id).add(originalId)
       if (copy !== 'complete' || awaitsReport(reportState)) this.settled.delete(topicId)
     }

@@ -46,7 +46,7 @@ import {
   partitionStatusOf,
   submitEach,
 } from './link-context.ts'
-import { filledTopicsOf } from './link-history.ts'
+import { filledTopicsOf, linkHistoryOf } from './link-history.ts'
 import { errorProblem, LinkError, type LinkProblem, warningProblem } from './link-problem.ts'
 
 const REQUESTS_MAX = 50_000
@@ -59,6 +59,8 @@ const REPLACED =
   "a standby has replaced the source, and gets its new records and erasure requests: run 'millrace link failover', delete the link, and add one to the new cluster with --attach"
 const UNLISTED =
   "the source's erasure requests do not reach this topic, or the archive of a deleted one with its name, so the link reports none as done: run 'millrace erase' in this cluster too"
+const UNCOVERED =
+  "an erasure request of the source is for an earlier topic with this name, and cannot cover the records that were attached, so the link does not report it as done: run 'millrace erase' in this cluster too"
 
 /** A local topic to which the source's requests for its name apply. */
 interface Target {
@@ -102,7 +104,9 @@ export class ErasureCopier {
     // These can have records of the source, but the source's requests no longer reach them.
     const targetIds = new Set(targets.map(({ id }) => id))
     const unlisted = filledTopicsOf(image, link).flatMap(({ id, name }) => (targetIds.has(id) ? [] : name))
-    const plan = await this.#list(link, targets, unlisted, problems)
+    const attachedIds = new Set(linkHistoryOf(image).attachedIds)
+    const plan = await this.#list(link, targets, attachedIds, unlisted, problems)
+    for (const { name } of plan?.uncovered ?? []) problems.push(warningProblem('topic', name, UNCOVERED))
     if (plan?.isAwaited && unlisted.length > 0) problems.push(warningProblem('topic', unlisted[0]!, UNLISTED))
     const steps = plan?.steps(unlisted.length > 0) ?? []
     let failure: Error | null = null
@@ -127,7 +131,13 @@ export class ErasureCopier {
 
   /** Resolves to the plan, if the source can have requests. Adds the topics whose requests it hides to `unlisted`. */
   // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
-  async #list(link: Link, topics: readonly Target[], unlisted: string[], problems: LinkProblem[]) {
+  async #list(
+    link: Link,
+    topics: readonly Target[],
+    attachedIds: ReadonlySet<string>,
+    unlisted: string[],
+    problems: LinkProblem[],
+  ) {
     const { metadata, environment } = this.#context
     const { image } = metadata
     const slice = new TimeSlice(environment)
@@ -151,7 +161,10 @@ export class ErasureCopier {
         problems.push(errorProblem('link', link.name, INVALID_AT_SOURCE))
       this.isSourceReplaced = response.isReplaced
       if (response.isReplaced && start === 0) problems.push(errorProblem('link', link.name, REPLACED))
-      plan ??= new ErasurePlan([...validErasuresOf(image), ...deferredErasuresOf(image, link.name)])
+      plan ??= new ErasurePlan(
+        [...validErasuresOf(image), ...deferredErasuresOf(image, link.name)],
+        attachedIds,
+      )
       for (const [index, result] of response.topics.entries()) {
         const topic = chunk[index]!
         if (result.errorCode === ERROR_CODES.NONE) plan.add(listingOf(topic, result))

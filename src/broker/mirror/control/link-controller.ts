@@ -20,7 +20,7 @@ import {
   storedLink,
   storeLink,
 } from './link-context.ts'
-import { withHistory } from './link-history.ts'
+import { rememberAttached, rememberDeletedLink, withHistory } from './link-history.ts'
 import {
   errorProblem,
   failureOf,
@@ -239,7 +239,10 @@ export class LinkController {
     await this.#syncOf(name).changes.run(async () => {
       const stored = storedLink(this.#context, name)
       const changed = change(stored)
-      if (changed === null) await startDeferredErasures(this.#context, stored)
+      if (changed === null) {
+        await startDeferredErasures(this.#context, stored)
+        await rememberDeletedLink(this.#context, stored)
+      }
       await storeLink(this.#context, name, changed)
     })
     this.#tick()
@@ -306,6 +309,10 @@ export class LinkController {
     const failures: LinkProblem[] = []
     await sync.rounds.run(async () => {
       const ready = await sync.acls.protect(link, topics, failures, true)
+      await rememberAttached(
+        this.#context,
+        ready.map(({ name }) => name),
+      )
       const changes = ready.map(({ name, mirror }) => ({ name, from: null, to: mirror }))
       failures.push(...(await sync.change(link, () => changeMirrors(this.#context, changes))))
     })
