@@ -12,9 +12,8 @@ import { loadCompression } from '../../protocol/compression.ts'
 import { batchBaseOffset } from '../../protocol/record-batch.ts'
 import type { ErasedRecords } from '../../storage/compaction/compaction-filter.ts'
 import { eraseBatches } from '../../storage/erasure/erase-records.ts'
-import type { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
 import type { Repository } from '../repository/repository.ts'
-import { readRecoveryErasures } from './recovery-erasures.ts'
+import { type RecoveryErasures, readRecoveryErasures } from './recovery-erasures.ts'
 import {
   createTarget,
   encodeProgress,
@@ -108,6 +107,7 @@ class Recovery {
   readonly #options: RecoveryOptions
   readonly #producer: TransactionalProducer
   #recordCount = 0
+  #hasDoubt = false
 
   constructor(options: RecoveryOptions, producer: TransactionalProducer) {
     this.#options = options
@@ -131,7 +131,7 @@ class Recovery {
     const sources = { ...this.#options, store: repository.store }
     const history = await TopicHistory.open(sources, backups, forks)
     const erasures = await listTargetErasures(cluster, [topic, target.name])
-    const filter = await readRecoveryErasures(sources, history, backups.topicId, erasures)
+    const filters = await readRecoveryErasures(sources, history, backups.topicId, erasures)
     if (resumed === null) for (const note of describeSources(topic, backups, history)) log(note)
     else log(`resuming the recovery into ${target.name}`)
     const plan = resumed?.plan ?? {
@@ -149,7 +149,7 @@ class Recovery {
       resumed === null
         ? await this.#start(history, plan, backups.timestampMax)
         : await this.#resume(history, resumed.progress)
-    const isComplete = await this.#copy(history, plan, progress, scanned, filter)
+    const isComplete = await this.#copy(history, plan, progress, scanned, filters)
     const erasuresAfter = await listTargetErasures(cluster, [topic, target.name])
     log(describeErasures(target.name, plan.erasuresDigest, erasures, erasuresAfter))
     const partitions = progress.map(
@@ -251,7 +251,7 @@ class Recovery {
     plan: Plan,
     cursors: readonly PartitionProgress[],
     scanned: readonly ScannedPartition[],
-    filter: ErasureFilter,
+    { filter, doubtful }: RecoveryErasures,
   ): Promise<boolean> {
     const { topic, signal, onProgress } = this.#options
     const remainingCount = () => sumBy(cursors, ({ offset, end }) => end - offset)
@@ -266,6 +266,7 @@ class Recovery {
         }
       return latest[partition]!.erased
     }
+    const inDoubt = cursors.map((_, partition) => doubtful.recordsOf(plan.topicId, partition))
     const committed = cursors.map(({ offset }) => offset)
     let records = [] as ConsumedRecord[]
     let byteLength = 0
@@ -286,6 +287,7 @@ class Recovery {
         if (item.batch === null) addGap(cursors[partition]!, item)
         else if (item.isVisible !== false && !scanned[partition]!.uncommitted.has(item.batch, to)) {
           const bytes = await this.#withoutErased(item.batch, erasedIn(item))
+          await this.#reportDoubt(bytes, inDoubt[partition]!)
           const fetched = { topic, partition, bytes, aborted: null }
           // With a predicate the records are copied, so they keep no download in memory.
           for (const record of decodeFetched(fetched, from, ({ offset }) => offset < to).records) {
@@ -301,6 +303,16 @@ class Recovery {
       await committing
     }
     return remainingCount() === 0
+  }
+
+  /** Logs once that the recovery writes a record which may have been erased. */
+  async #reportDoubt(batch: Buffer, inDoubt: ErasedRecords | null): Promise<void> {
+    if (this.#hasDoubt || (await this.#withoutErased(batch, inDoubt)) === batch) return
+    this.#hasDoubt = true
+    const { log, target } = this.#options
+    log(
+      `${target.name} gets records with an erased key, whose timestamps are shortly after the request: if their producer's clock was fast, they are older, so erase their keys again`,
+    )
   }
 
   async #withoutErased(batch: Buffer, erased: ErasedRecords | null): Promise<Buffer> {

@@ -1,6 +1,8 @@
 import { readArchivedErasures } from '../../broker/archive/archived-erasures.ts'
 import { erasuresOf } from '../../broker/erasure/stored-erasure.ts'
 import { ORIGIN_LENGTH } from '../../broker/mirror/control/erasure-steps.ts'
+import { BrokerOptions } from '../../broker/options/broker-options.ts'
+import { topicConfigOf } from '../../broker/options/topic-config.ts'
 import { describeBrokers } from '../../kafka-client/admin/cluster-admin.ts'
 import type { Cluster } from '../../kafka-client/cluster.ts'
 import {
@@ -17,8 +19,16 @@ import type { ReadOptions } from './source-reader.ts'
 import { readTargetErasure, type TargetErasures } from './target-erasures.ts'
 import type { TopicHistory } from './topic-history.ts'
 
+/** The erasure requests that apply to the recovery of a topic. */
+export interface RecoveryErasures {
+  /** Matches the records to leave out. */
+  readonly filter: ErasureFilter
+  /** Matches records that count as newer than a request, but are older if their producer's clock was fast. */
+  readonly doubtful: ErasureFilter
+}
+
 /**
- * Returns the filter of all requests that apply to the recovery of a topic. They come from four places:
+ * Returns the filters of all requests that apply to the recovery of a topic. They come from four places:
  * - The repository has those whose records the oldest backup can have.
  * - The newest backup's metadata has the completed ones too, which matter if an archived object was put back.
  * - The archive has those that came after the last backup.
@@ -27,10 +37,10 @@ import type { TopicHistory } from './topic-history.ts'
  */
 export async function readRecoveryErasures(
   { store, archive, cluster }: Pick<ReadOptions, 'store' | 'archive'> & { readonly cluster: Cluster },
-  { backups, partitions }: TopicHistory,
+  { backups, partitions, configs }: TopicHistory,
   topicId: string,
   target: TargetErasures,
-): Promise<ErasureFilter> {
+): Promise<RecoveryErasures> {
   const newest = backups.at(-1)!
   const metadata = await readMetadata(store, newest)
   const kept = erasuresOf(metadata)
@@ -82,27 +92,47 @@ export async function readRecoveryErasures(
     const isKnown = knownOrigins.has(originOf(erasure))
     // Even a known request can add keys, because a restore merges requests.
     if (hasOffsets && (isOwnBackup || isKnown)) erasures.push(erasure)
-    else if (!isKnown) foreign.push(...coverOlderRecords(erasure, backups))
+    else if (!isKnown) foreign.push(erasure)
   }
   for (const backup of backups) erasures = coverEarlierBackup(erasures, backup)
-  return new ErasureFilter([...erasures, ...kept, ...foreign].filter(({ kind }) => kind === 'keys'))
+  const older = foreign.flatMap((erasure) => coverOlderRecords(erasure, backups))
+  const aheadMs = topicConfigOf(
+    configs ?? new Map(),
+    BrokerOptions.from({}),
+    metadata.dynamicConfigs,
+  ).messageTimestampAfterMaxMs
+  return {
+    filter: new ErasureFilter([...erasures, ...kept, ...older].filter(({ kind }) => kind === 'keys')),
+    doubtful: new ErasureFilter(foreign.map((erasure) => coverUntil(erasure, erasure.createdMs + aheadMs))),
+  }
 }
 
 /**
  * The offsets of another cluster, or of another topic with the name, do not refer to the backups. Such a request covers
- * the records with an earlier timestamp. Producers can set any timestamp, so it also covers all records of an earlier backup.
+ * the records with an earlier timestamp. Producers can set any timestamp, so it also covers all records of an earlier backup,
+ * and those of the next backup whose timestamp is after that backup, and thus wrong.
  */
 function coverOlderRecords(erasure: Erasure, backups: readonly BackupManifest[]): Erasure[] {
   const { createdMs } = erasure
   const { id, name } = erasure.topics[0]!
+  const coverBackup = (backup: BackupManifest | undefined, timestampMsMin?: number): Erasure => {
+    const endOffsets: number[] = []
+    for (const entry of backup?.partitions ?? [])
+      if (entry.topicId === id) endOffsets[entry.partition] = entry.endOffset
+    return { ...erasure, topics: [{ id, name, endOffsets, timestampMsMin }] }
+  }
   const earlier = backups.findLast(({ takenAtMs }) => takenAtMs <= createdMs)
-  const endOffsets: number[] = []
-  for (const entry of earlier?.partitions ?? [])
-    if (entry.topicId === id) endOffsets[entry.partition] = entry.endOffset
+  const next = backups.find(({ takenAtMs }) => takenAtMs > createdMs)
   return [
-    { ...erasure, topics: [{ id, name, endOffsets }] },
-    { ...erasure, topics: [{ id, name, endOffsets: [], coversAll: true, timestampMsMax: createdMs }] },
+    coverBackup(earlier),
+    coverUntil(erasure, createdMs),
+    ...(next ? [coverBackup(next, next.takenAtMs + 1)] : []),
   ]
+}
+
+function coverUntil(erasure: Erasure, timestampMsMax: number): Erasure {
+  const { id, name } = erasure.topics[0]!
+  return { ...erasure, topics: [{ id, name, endOffsets: [], coversAll: true, timestampMsMax }] }
 }
 
 /** A restored cluster cannot name a topic that was created after its backup, so each of its requests counts for that topic. */

@@ -36,6 +36,8 @@ export interface ErasureTopic {
   readonly originalMs?: number | undefined
   /** Keeps the records with a later timestamp. It is never stored. */
   readonly timestampMsMax?: number | undefined
+  /** Keeps the records with an earlier timestamp. It is never stored. */
+  readonly timestampMsMin?: number | undefined
   /** If set, the request covers all partitions and offsets, because the topic was deleted or lost before it. */
   readonly coversAll?: boolean | undefined
   /** By partition index, the only offsets that the request covers. Default: all. */
@@ -100,7 +102,7 @@ const SCOPE_FIELDS = {
   id: isErasureId,
   createdMs: integerInRange(0),
   topics: listOf(
-    objectOf<Omit<ErasureTopic, 'timestampMsMax'>>({
+    objectOf<Omit<ErasureTopic, 'timestampMsMax' | 'timestampMsMin'>>({
       ...TOPIC_FIELDS,
       origins: optional(listOf(objectOf(TOPIC_FIELDS), ITEMS_MAX)),
     }),

@@ -103,10 +103,11 @@ export function keyMatcherOf(erasure: KeyErasure): (record: RecordCursor) => boo
 type Conditions = (((record: RecordCursor) => boolean) | undefined)[]
 
 function conditionOf(topic: ErasureTopic, partition: number): Conditions[number] {
-  const { offsets, origins, timestampMsMax } = topic
-  if (timestampMsMax !== undefined) {
-    const other = conditionOf({ ...topic, timestampMsMax: undefined }, partition)
-    return (record) => record.timestamp <= timestampMsMax && other?.(record) !== false
+  const { offsets, origins, timestampMsMin = -Infinity, timestampMsMax = Infinity } = topic
+  if (timestampMsMin > -Infinity || timestampMsMax < Infinity) {
+    const other = conditionOf({ ...topic, timestampMsMin: undefined, timestampMsMax: undefined }, partition)
+    return (record) =>
+      record.timestamp >= timestampMsMin && record.timestamp <= timestampMsMax && other?.(record) !== false
   }
   if (offsets !== undefined) {
     const covered = new Set(offsets[partition])

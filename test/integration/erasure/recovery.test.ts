@@ -84,14 +84,31 @@ it("keeps the records that came after another cluster's request", async () => {
   await erase(target)
   await cluster.produce('orders')
   await cli(cluster, `backup create ${repository} --http ${cluster.api.httpUrl}`)
-  expect((await recover(target, repository)).count).toBe(1)
+  expect(await recover(target, repository)).toEqual({
+    count: 1,
+    notes: expect.stringMatching(/shortly after the request.*erase their keys again/),
+  })
+})
+
+it("applies another cluster's request to a record from a fast clock that only a later backup has", async () => {
+  const { cluster, repository } = await startWithBackup()
+  const target = await start()
+  const record = { key: 'k', value: 'v', timestamp: Date.now() + 600_000 }
+  expect(await cluster.api.call('POST', '/v1/topics/orders/records', record)).toMatchObject({ status: 200 })
+  await target.create('orders', 1)
+  await erase(target)
+  await cli(cluster, `backup create ${repository} --http ${cluster.api.httpUrl}`)
+  expect(await recover(target, repository)).toEqual({
+    count: 0,
+    notes: expect.not.stringContaining('keys again'),
+  })
 })
 
 it("applies another cluster's request to all records of an earlier backup, whatever their timestamps", async () => {
   const { cluster, repository } = await startWithBackup()
   const target = await start()
   const producer = new Producer(cluster.kafka, { idempotent: true })
-  const record = { key: Buffer.from('k'), value: Buffer.from('v'), timestamp: Date.now() + 600_000 }
+  const record = { key: Buffer.from('k'), value: Buffer.from('v'), timestampMs: Date.now() + 600_000 }
   await producer.send('orders', record).finally(() => producer.close())
   await cli(cluster, `backup create ${repository} --http ${cluster.api.httpUrl}`)
   await target.create('orders', 1)
