@@ -250,7 +250,7 @@ describe('JSON input and record filters', () => {
   it('produce --from-json accepts the output of consume --json', async () => {
     const line =
       '{"topic":"x","partition":1,"offset":7,"timestamp":1790000000000,"key":"k","value":{"base64":"//4="},"headers":[{"key":"h","value":null}]}'
-    const produced = await cli('produce roundtrip --from-json', [
+    const produced = await cli('produce roundtrip --from-json --allow-expired', [
       `${line}\n{"value":null,"headers":{"a":"b"}}\n`,
     ])
     expect(produced.exitCode).toBe(0)

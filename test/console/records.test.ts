@@ -173,6 +173,21 @@ test('exports CSV without formulas, and imports its JSON lines unchanged', async
   expect(await read('restored')).toEqual(await read('sheet'))
 })
 
+test('does not import records that retention would delete at once', async () => {
+  await create('last-year')
+  const ui = await open(api.httpUrl, 'topics/last-year')
+  await ui.click('Import')
+  const buffer = Buffer.from('{"value":"a"}\n{"value":"b","timestamp":1700000000000}\n')
+  await ui.dialog
+    .getByLabel('JSON lines file')
+    .setInputFiles({ name: 'old.jsonl', mimeType: 'text/plain', buffer })
+  await ui.dialog.getByRole('button', { name: 'Import' }).click()
+  await ui.see(
+    "Retention would delete 1 record at once, so none were imported. Raise the topic's retention.ms first.",
+  )
+  expect(await read('last-year')).toEqual([])
+})
+
 test('hides the export if the operator has disabled it', async () => {
   const own = await AdminApi.start({ settings: { 'console.export.enable': 'false' } })
   onTestFinished(() => own.stop())

@@ -1,5 +1,6 @@
 import { createReadStream } from 'node:fs'
 import { RateThrottle } from '../../base/rate-throttle.ts'
+import { describeConfigs } from '../../kafka-client/admin/config-admin.ts'
 import { findOrAutoCreateTopic, findTopic } from '../../kafka-client/admin/topic-admin.ts'
 import { isKafkaError } from '../../kafka-client/client-error.ts'
 import { Producer } from '../../kafka-client/produce/producer.ts'
@@ -37,6 +38,8 @@ interface ProduceOptions {
   readonly format?: string
   /** Whether all of the input, or each file, is the value of one record. */
   readonly singleRecord?: boolean
+  /** Whether to send records whose timestamps are past the topic's retention. */
+  readonly allowExpired?: boolean
   /** Maximum number of records per second. */
   readonly rate?: number
   /** Files to read instead of stdin. */
@@ -81,6 +84,8 @@ async function produce(session: CliSession, topic: string, options: ProduceOptio
       line++
       const record = parseRecord(bytes, line)
       if (line === 1) await target.ensureExists()
+      if (record.timestampMs !== undefined && !options.allowExpired)
+        await target.checkRetention(record.timestampMs, line)
       if (throttle !== null) await throttle.acquire()
       if (!io.isInteractive || options.file !== undefined) progress.update(line, null, `${line} records`)
       tracker.track(producer.send(topic, record))
@@ -147,6 +152,7 @@ class TargetTopic {
   readonly #topic: string
   /** Set if the topic does not exist, with an optional "did you mean" hint. Null if the topic exists. */
   #missing: { readonly suggestion: string | null } | null = null
+  #retentionMs: number | undefined
 
   constructor(session: CliSession, topic: string) {
     this.#session = session
@@ -204,6 +210,29 @@ class TargetTopic {
         EXIT_NOT_FOUND,
       )
     }
+  }
+
+  /** @throws CliError if retention would delete a record with this timestamp at its next check */
+  async checkRetention(timestampMs: number, line: number): Promise<void> {
+    this.#retentionMs ??= await this.#fetchRetentionMs()
+    if (timestampMs < 0 || this.#session.io.environment.wallMs() - timestampMs <= this.#retentionMs) return
+    throw new CliError(
+      `the timestamp of input line ${line} is older than the topic's retention.ms of ${this.#retentionMs}, so retention would delete it: run 'millrace topic alter ${this.#topic} --set retention.ms=-1', or pass --allow-expired`,
+    )
+  }
+
+  /** Resolves to infinity if a producer's timestamp expires no record, or if the user may not read the configs. */
+  async #fetchRetentionMs(): Promise<number> {
+    const { cluster } = this.#session
+    const name = this.#topic
+    const configs = await cluster
+      .withRetries({ topics: [name] }, () => describeConfigs(cluster, { kind: 'topic', name }))
+      .catch((error) => (isKafkaError(error, 'TOPIC_AUTHORIZATION_FAILED') ? [] : Promise.reject(error)))
+    const configOf = (key: string) => configs.find((config) => config.name === key)?.value
+    const retentionMs = Number(configOf('retention.ms') ?? -1)
+    const expires =
+      configOf('cleanup.policy')?.includes('delete') && configOf('message.timestamp.type') === 'CreateTime'
+    return expires && retentionMs >= 0 ? retentionMs : Number.POSITIVE_INFINITY
   }
 
   /** The message to print if the input had no records. */
@@ -385,6 +414,10 @@ export function addProduceCommand(program: CliCommand): void {
       'disable the idempotent producer, so a retry can store records twice; implied by --acks 1 and --acks 0',
     )
     .option('-Z, --empty-as-null', 'send empty values as null (tombstones in a compacted topic)')
+    .option(
+      '--allow-expired',
+      "accept timestamps that are past the topic's retention, which then deletes the records",
+    )
     .option('--rate <number>', 'maximum records per second', parseCount)
     .option('--file <path>', 'read from this file instead of stdin; repeatable', collectStrings)
     .option('--single-record', 'send all of stdin, or each file, as one record')

@@ -178,6 +178,7 @@ async function importFile(topic: string, file: File, partition: string): Promise
     }
   }
   if (batches.length === 0) throw new Error('The file has no records.')
+  await checkRetention(topic, batches.flat())
   let count = 0
   for (const body of batches) {
     await api.POST('/v1/topics/{topic}/records', { params: { path: { topic } }, body }).catch((error) => {
@@ -187,4 +188,20 @@ async function importFile(topic: string, file: File, partition: string): Promise
     })
     count += body.length
   }
+}
+
+/** Rejects records that retention would delete at its next check. A user who may not read the configs gets no check. */
+async function checkRetention(topic: string, records: readonly StoredRecord[]): Promise<void> {
+  const params = { path: { type: 'topic', name: topic } } as const
+  const response = await api.GET('/v1/configs/{type}/{name}', { params }).catch(() => null)
+  const configOf = (key: string) => response?.data.configs.find(({ name }) => name === key)?.value
+  const retentionMs = Number(configOf('retention.ms') ?? -1)
+  const expires =
+    configOf('cleanup.policy')?.includes('delete') && configOf('message.timestamp.type') === 'CreateTime'
+  if (!expires || retentionMs < 0) return
+  const expired = records.filter(({ timestamp }) => timestamp > 0 && Date.now() - timestamp > retentionMs)
+  if (expired.length > 0)
+    throw new Error(
+      `Retention would delete ${formatCount(expired.length, 'record')} at once, so none were imported. Raise the topic's retention.ms first.`,
+    )
 }
