@@ -229,7 +229,7 @@ export class CommandProcessor<Command, Event, Reply, Effect = never, Query = nev
     return {
       wallMs: environment.wallMs(),
       leadMs: environment.leadMs?.() ?? 0,
-      expiryMs: () => expiryMs(environment),
+      expiryMs: () => (this.#log.isRetentionHeld ? 0 : expiryMs(environment)),
       monotonicMs: environment.monotonicMs(),
       featureLevel: this.#log.featureLevel,
       uniqueId: () => uuidToString(uuidFromRandom(environment.randomBytes(16))),

@@ -49,6 +49,8 @@ export interface MachineLog {
   readonly capacityBytes?: number
   /** Whether the cluster is fenced. Appends still succeed; see `HostedMachine.isStoppedByFence`. */
   readonly isWriteFenced?: boolean
+  /** Whether retention waits for the operator's release. `DecisionContext.expiryMs` is then 0. */
+  readonly isRetentionHeld?: boolean
   /** Whether the cluster has a fence that allows links, for a failback. */
   readonly isFailingBack?: boolean
   /** Returns why an append would currently be rejected, or null if the log is writable. */

@@ -17,7 +17,7 @@ export interface DecisionContext {
   readonly leadMs?: number
   /**
    * The time for deleting stored state by age. It can lag behind `wallMs` or be 0, so use `wallMs` for a deadline that
-   * must hold. See `expiryMs` in environment.ts. Default: `wallMs`.
+   * must hold. See `expiryMs` in environment.ts. It is also 0 while retention is on hold after a restore. Default: `wallMs`.
    */
   expiryMs?(): number
   /** Monotonic time in ms. Use it for deadlines that exist only in memory. */

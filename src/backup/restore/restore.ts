@@ -8,8 +8,14 @@ import { erasuresOf } from '../../broker/erasure/stored-erasure.ts'
 import { lineageEvent } from '../../broker/metadata/cluster-lineage.ts'
 import { releaseLevelOf } from '../../broker/metadata/features.ts'
 import { effectiveOverrides } from '../../broker/metadata/internal-topic-configs.ts'
-import { METADATA_TOPIC, OFFSETS_TOPIC, TRANSACTION_TOPIC } from '../../broker/metadata/internal-topics.ts'
+import {
+  METADATA_TOPIC,
+  OFFSETS_TOPIC,
+  serviceTopic,
+  TRANSACTION_TOPIC,
+} from '../../broker/metadata/internal-topics.ts'
 import type { MetadataState } from '../../broker/metadata/metadata-image.ts'
+import { retentionHoldEvent } from '../../broker/metadata/retention-hold.ts'
 import { BrokerOptions } from '../../broker/options/broker-options.ts'
 import { topicConfigOf } from '../../broker/options/topic-config.ts'
 import { createProducerHooks } from '../../broker/partition/producer-state-log-hooks.ts'
@@ -18,6 +24,7 @@ import type { Erasure } from '../../model/broker/erasure.ts'
 import { batchBytes } from '../../protocol/record-batch.ts'
 import { FIRST_GENERATION, type ReplicaId, replicaIdOf } from '../../raft/model/replica-id.ts'
 import type { KeyedDefinitionReader } from '../../state-machine/service/keyed-definitions.ts'
+import type { RestoreAmendment } from '../../state-machine/service/restore-amendment.ts'
 import { ClockFile } from '../../storage/directory/clock-file.ts'
 import { DataDirectory } from '../../storage/directory/data-directory.ts'
 import { writeMetaProperties } from '../../storage/directory/directory-identity.ts'
@@ -77,6 +84,8 @@ export interface RestoreTarget {
   readonly onProgress?: (doneBytes: number) => void
   /** Reads the schedules for `RestoreOutcome.erasedSchedules`. Without it, none are reported. */
   readonly schedules?: KeyedDefinitionReader
+  /** Brings the services' logs up to the time of the restore. */
+  readonly amendments?: readonly RestoreAmendment[]
   /** Replaces the thresholds of the write-ahead log. */
   readonly walLimits?: WalLimits | undefined
 }
@@ -413,6 +422,8 @@ export class Restore {
     )
     state.apply({ kind: 'ids-checkpoint', ...lastIssued, restoredTerm: claimed.term })
     state.apply(lineageEvent(state))
+    // A standby continues the work of its primary, so it has a hold only if the primary had one.
+    if (!this.progress.isStandby) state.apply(retentionHoldEvent('a restore'))
     closeRestoredFolders(state, backup)
     const skippedErasures = restoreErasures(state, backup, this.#erasures, environment.wallMs())
     const entry = metadataEntryOf(backup)
@@ -465,6 +476,7 @@ export class Restore {
     for (const { log } of this.#logs.values())
       if (log.topic === TRANSACTION_TOPIC) await this.#fenceProducers(log)
       else if (log.topic === OFFSETS_TOPIC) await this.#removeMembers(log)
+      else await this.#amend(log)
     await this.#writer.flush()
     // The broker then recognizes a clock that is behind the restored state, as it does after a restart.
     await new ClockFile(fileSystem, path).write({ wallMs: backup.takenAtMs, heldMs: 0 })
@@ -480,6 +492,14 @@ export class Restore {
     const transactions = new RestoredTransactions()
     await replay(log, transactions)
     await this.#writer.appendNew(log, transactions.encodeFencing(this.#target.environment.wallMs()))
+  }
+
+  async #amend(log: Log): Promise<void> {
+    const { amendments, environment } = this.#target
+    const state = amendments?.find(({ service }) => serviceTopic(service) === log.topic)?.createReplay()
+    if (state === undefined) return
+    await replay(log, state)
+    await this.#writer.appendNew(log, state.encode(environment.wallMs()))
   }
 
   async #removeMembers(log: Log): Promise<void> {

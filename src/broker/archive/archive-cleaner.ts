@@ -3,6 +3,7 @@ import { chunksOf } from '../../base/collections.ts'
 import { expiryMs } from '../../base/environment.ts'
 import { messageOf } from '../../base/errors.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
+import { isRetentionHeld } from '../metadata/retention-hold.ts'
 import { isWriteFenced } from '../metadata/write-fence.ts'
 import type { ArchiveContext } from './archive-context.ts'
 import { EVERYTHING, planRemoval, type Removal, recordDeletion, recordRemoval } from './archive-deletions.ts'
@@ -43,6 +44,7 @@ export async function cleanArchive(context: ArchiveContext, delayMs: number): Pr
   for (const name of archiveStateNames(metadata.image)) {
     // The standby that replaces a fenced cluster reads the same objects. The time is 0 while the clock is not trusted.
     if (!metadata.isActiveController || isWriteFenced(metadata.image) || expiryMs(environment) === 0) return
+    if (isRetentionHeld(metadata.image)) return
     try {
       await cleanPartition(context, name, liveNames.has(name), delayMs)
     } catch (error) {

@@ -18,6 +18,7 @@ import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
 import { invalidLinkNames } from '../metadata/links.ts'
 import { brokerStatesOf, isBeingDrained, placeableHostCount } from '../metadata/planning/broker-states.ts'
 import { targetReplicationFactor } from '../metadata/planning/replica-changes.ts'
+import { retentionHoldWarnings } from '../metadata/retention-hold.ts'
 import { writeFenceOf } from '../metadata/write-fence.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { ServiceHooks } from '../partition/service-hooks.ts'
@@ -175,7 +176,11 @@ export class BrokerHealth {
         ...(await resourceWarnings(environment, this.#dependencies.services.healthWarnings(), isVisible)),
       ],
       clusterWarnings: isController
-        ? [...configWarnings(configs), ...(await this.#clusterWarnings(backup))]
+        ? [
+            ...retentionHoldWarnings(metadata.image),
+            ...configWarnings(configs),
+            ...(await this.#clusterWarnings(backup)),
+          ]
         : [],
       backup,
       failedLoginCount: this.#dependencies.security.logins.recentFailureCount,

@@ -61,6 +61,7 @@ import {
   reconcilingMoves,
 } from './planning/replica-changes.ts'
 import { planPartitionsAddition, planTopicCreation, planTopicDeletion } from './planning/topic-changes.ts'
+import { retentionHoldEvent } from './retention-hold.ts'
 import { TopicDeletions } from './topic-deletions.ts'
 import { isAllowedWhileFenced, isFullyFenced, rejectTopicChange, WRITE_FENCED } from './write-fence.ts'
 
@@ -458,6 +459,8 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
       })
       return 'adopted'
     })
+    // The topics arrive without their configs. The hold comes first, because a crash can keep a prefix of the events.
+    if (events.length > 0) events.unshift(retentionHoldEvent('an import'))
     return { outcome: { kind: 'adopt-topics', topics }, events }
   }
 }

@@ -134,7 +134,8 @@ export class Compactor {
     const bytesBefore = log.sizeBytes
     const purgeEndMax = purgeEndMaxOf(partition)
     const startMs = this.#options.environment.monotonicMs()
-    const nowMs = expiryMs(this.#options.environment)
+    // A restored consumer has yet to read the tombstones.
+    const nowMs = partition.isRetentionHeld() ? 0 : expiryMs(this.#options.environment)
     try {
       const result = await new LogCompactor(log).run({
         endOffset: candidate.endOffset,

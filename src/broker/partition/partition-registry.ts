@@ -16,6 +16,7 @@ import type { Log, LogHooks } from '../../storage/log/log.ts'
 import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
 import { releaseLevelOf } from '../metadata/features.ts'
 import type { MetadataImage } from '../metadata/metadata-image.ts'
+import { isRetentionHeld } from '../metadata/retention-hold.ts'
 import { isFullyFenced, isWriteFenced } from '../metadata/write-fence.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
 import type { ArchiveTier } from './archive-tier.ts'
@@ -118,6 +119,7 @@ export class PartitionRegistry {
   /** Returns whether the cluster is fenced, according to this broker's metadata. */
   readonly isWriteFenced = (): boolean => this.image !== null && isWriteFenced(this.image)
   readonly #isFullyFenced = (): boolean => this.image !== null && isFullyFenced(this.image)
+  readonly #isRetentionHeld = (): boolean => this.image !== null && isRetentionHeld(this.image)
   readonly #services: () => ServiceHooks | null
 
   constructor(options: {
@@ -496,6 +498,7 @@ export class PartitionRegistry {
       tokensOf: (lock) => this.#services()?.tokensOf(lock) ?? Promise.resolve(null),
       isWriteFenced: this.isWriteFenced,
       isFullyFenced: this.#isFullyFenced,
+      isRetentionHeld: this.#isRetentionHeld,
       createArchiveTier: (created) => (topic.internal ? null : (this.createArchiveTier?.(created) ?? null)),
       onLeadershipChanged: (isLeader) => {
         // Listeners are notified only once the partition can be looked up.

@@ -138,6 +138,8 @@ interface PartitionOptions
   isWriteFenced?: () => boolean
   /** Whether the fence also stops links. Default: `isWriteFenced`. */
   isFullyFenced?: () => boolean
+  /** Returns whether retention waits for the operator's release. Default: never. */
+  isRetentionHeld?: () => boolean
   /** Returns null if the broker has no archive, or the topic is internal. */
   createArchiveTier?: (partition: Partition) => ArchiveTier | null
 }
@@ -161,6 +163,8 @@ export class Partition {
   /** Returns whether the cluster is fenced. `append` then rejects new batches, but `appendInternal` does not. */
   readonly isWriteFenced: () => boolean
   readonly isFullyFenced: () => boolean
+  /** Returns whether retention waits for the operator's release. No record then expires, by age or by size. */
+  readonly isRetentionHeld: () => boolean
   /** The topic's config. A change takes effect with the next append. */
   config: TopicConfig
   /** The offset below which this leader assigns none, because an erasure request would remove the new records. */
@@ -223,6 +227,7 @@ export class Partition {
     this.#tokensOf = options.tokensOf
     this.isWriteFenced = options.isWriteFenced ?? (() => false)
     this.isFullyFenced = options.isFullyFenced ?? this.isWriteFenced
+    this.isRetentionHeld = options.isRetentionHeld ?? (() => false)
     this.recentRejections = new RecentRejections(options.environment)
     this.#onDamage = options.onDamage
     this.#createArchiveTier = options.createArchiveTier
@@ -288,11 +293,13 @@ export class Partition {
 
   /** Returns the value that retention would give `startOffset` now. `factor` multiplies the time and size limits. */
   startOffsetAfterRetention(nowMs: number, factor = 1): number {
+    if (this.isRetentionHeld()) return this.startOffset
     return (this.archive ?? this.log).startOffsetAfterRetention(nowMs, factor)
   }
 
   /** Like `startOffsetAfterRetention`, but without the size limit. Only for internal topics, which have no archive. */
   startOffsetAfterTimeLimit(nowMs: number, factor: number): number {
+    if (this.isRetentionHeld()) return this.startOffset
     return this.log.startOffsetAfterRetention(nowMs, factor, Number.POSITIVE_INFINITY)
   }
 
@@ -302,7 +309,8 @@ export class Partition {
    */
   applyRetention(nowMs: number, firstNeededOffset: number): Promise<number> {
     if (this.#knownStartOffset === null) return Promise.resolve(0)
-    return (this.archive ?? this.log).applyRetention(nowMs, firstNeededOffset)
+    const limit = this.isRetentionHeld() ? Math.min(firstNeededOffset, this.startOffset) : firstNeededOffset
+    return (this.archive ?? this.log).applyRetention(nowMs, limit)
   }
 
   /**

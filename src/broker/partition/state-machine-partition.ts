@@ -72,6 +72,10 @@ export class StateMachinePartition implements MachineLog {
     return this.#featureLevel()
   }
 
+  get isRetentionHeld(): boolean {
+    return this.#partition.isRetentionHeld()
+  }
+
   get isOutOfSpace(): boolean {
     return this.#partition.log.isOutOfSpace
   }

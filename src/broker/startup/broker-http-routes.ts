@@ -82,6 +82,7 @@ export function brokerHttpRoutes(settings: ResolvedSettings, dependencies: Route
     return erasureRoutes(adminBackend, () => components()!)
   })
   routes.addLazily(async () => (await import('./invalid-entry-routes.ts')).invalidEntryRoutes(components))
+  routes.addLazily(async () => (await import('./retention-hold-routes.ts')).retentionHoldRoutes(components))
   routes.addLazily(() => loadEndpoints(settings.services, 'routes'))
   routes.addLazily(async () => {
     const { relayRoutes } = await import('../relay/relay-routes.ts')

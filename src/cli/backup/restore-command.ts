@@ -63,10 +63,11 @@ async function backupRestore(
     })
   }).finally(() => progress.clear())
   await reportRestore(context, target.path, restored, startMs, needsArchive, options)
-  if (!context.json)
-    io.log(
-      `if you use webhooks, first copy the original secrets.key to ${target.path}, or to the path in secrets.key.file if that is set`,
-    )
+  if (context.json) return
+  io.log(
+    `if you use webhooks, first copy the original secrets.key to ${target.path}, or to the path in secrets.key.file if that is set`,
+  )
+  io.log("retention is on hold: check the restored data, then run 'millrace cluster release-retention'")
 }
 
 /** Parses `--until`, which is a time or a duration before `nowMs`. */

@@ -1,6 +1,7 @@
 import { resolve } from 'node:path'
 import type { RestoreResult, RestoreTarget } from '../../backup/restore/restore.ts'
 import { silentLogger } from '../../base/logger.ts'
+import { restoredKeyspaceClock } from '../../extensions/keyspace/restored-clock.ts'
 import { keyedSchedules } from '../../extensions/scheduler/keyed-schedules.ts'
 import { loadCompression } from '../../protocol/compression.ts'
 import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
@@ -23,6 +24,7 @@ export async function restoreTarget(io: Io, data: string, options: DataKeyOption
     logger: silentLogger,
     processId: process.pid,
     schedules: keyedSchedules,
+    amendments: [restoredKeyspaceClock],
   }
 }
 

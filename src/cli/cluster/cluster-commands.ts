@@ -16,6 +16,7 @@ import { addClusterFenceCommands } from './fence-commands.ts'
 import { addClusterHealthCommand } from './health-command.ts'
 import { addClusterLogDirsCommand } from './log-dirs-command.ts'
 import { addClusterRebalanceCommand } from './rebalance-command.ts'
+import { addReleaseRetentionCommand } from './release-retention-command.ts'
 
 /** Implements `cluster describe`: prints the cluster ID, brokers, feature levels and partition counts. */
 async function clusterDescribe(session: CliSession): Promise<void> {
@@ -83,4 +84,5 @@ export function addClusterCommands(program: CliCommand): void {
   addClusterHealthCommand(cluster)
   addClusterLogDirsCommand(cluster)
   addClusterRebalanceCommand(cluster)
+  addReleaseRetentionCommand(cluster)
 }

@@ -2431,6 +2431,12 @@ export type DiscardedEntry = {
   "name": string
 }
 
+/** The result of a release. */
+export type RetentionRelease = {
+  /** False if retention was not on hold. */
+  "released": boolean
+}
+
 export type EnvoyWildcard = {
   /** Among the wildcards of one level, the lowest that matches wins. */
   "order": number
@@ -6809,6 +6815,22 @@ export interface Paths {
       requestBody?: never
       responses: {
         200: { headers: { [name: string]: unknown }; content: { "application/json": DiscardedEntry } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+  }
+  "/v1/cluster/retention-hold": {
+    get?: never
+    put?: never
+    post?: never
+    /** Let retention continue after a restore or an import */
+    delete: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": RetentionRelease } }
         401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
         403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }

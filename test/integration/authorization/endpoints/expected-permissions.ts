@@ -101,6 +101,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['PUT /v1/cluster/fence', 'alter cluster', { body: { reason: ' ' }, error: '400' }],
     ['DELETE /v1/cluster/fence', 'alter cluster'],
     ['DELETE /v1/cluster/invalid-entries/e', 'alter cluster', { error: '404' }],
+    ['DELETE /v1/cluster/retention-hold', 'alter cluster'],
     ['POST /v1/cluster/switch', 'alter cluster', { body: { step: 'cancel', cluster_id: 'x', reason: 'x' } }],
     ['GET /v1/backups/repositories', 'describe cluster'],
     [

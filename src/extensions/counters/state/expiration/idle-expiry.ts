@@ -63,14 +63,14 @@ export function firstExpiryTimer(namespace: string, ttlS: number, index: number)
 export function expireIdleCounters(
   { namespace, names }: ExpireIdleCommand,
   stored: NamespaceState | undefined,
-  { wallMs, denialOf }: ServiceContext,
+  { wallMs, expiryMs, denialOf }: ServiceContext,
 ): Decision {
   const settings = stored?.settings ?? null
   if (stored === undefined || settings === null || settings.ttlS === null) {
     names?.return?.()
     return { events: [] }
   }
-  if (expiryDenial(namespace, settings, denialOf) !== null) {
+  if (expiryMs?.() === 0 || expiryDenial(namespace, settings, denialOf) !== null) {
     names?.return?.()
     return { events: [], timers: [firstExpiryTimer(namespace, settings.ttlS, 0)] }
   }
