@@ -10,6 +10,7 @@ import { produce } from '../../support/clients/kafka-request-helpers.ts'
 import { FaultyStore, isRecordObject, OUTAGE } from '../../support/fakes/faulty-store.ts'
 import { ArchiveFixture, OFFSETS, TIERED } from '../../support/fixtures/archive-fixture.ts'
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
+import { releaseRetention } from '../../support/fixtures/retention-hold.ts'
 
 const MIB = 1024 * 1024
 
@@ -27,10 +28,11 @@ async function startWith(...values: string[]) {
 async function backUp(original: ArchiveFixture) {
   const backups = new MemoryBackups()
   await original.cluster.done(backups.takeFrom(original.running[0]!.broker))
-  return async () => {
+  return async (isReleased = true) => {
     const restored = await ArchiveFixture.start(0, {}, original.store)
     restored.cluster.environment.advance(120_000)
     await restored.join({}, await backups.restore())
+    if (isReleased) await restored.cluster.done(releaseRetention(restored.running[0]!.broker.broker))
     return restored
   }
 }
@@ -72,6 +74,18 @@ describe('a restored cluster', () => {
     original.store.fault = null
     await restored.untilArchived()
     expect(await restored.read(1)).toEqual(['b'])
+  })
+
+  it('removes no objects until retention is released', async () => {
+    const original = await startWith('a', 'b')
+    const restored = await (await backUp(original))(false)
+    await original.stop(original.running[0]!)
+    await restored.cluster.done(archiveOf(restored).admin.adopt(false))
+    await restored.deleteRecords(1)
+    await restored.cluster.pass(10_000)
+    expect(await original.store.recordKeys()).toHaveLength(2)
+    await restored.cluster.done(releaseRetention(restored.running[0]!.broker.broker))
+    await restored.untilObjectCount(1)
   })
 
   it('removes only expired objects after an adoption, and the original then removes none', async () => {

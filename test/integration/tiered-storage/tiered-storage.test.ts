@@ -15,6 +15,7 @@ import { TransactionalClient } from '../../support/clients/transactional-client.
 import { FaultyStore, isRecordObject, OUTAGE } from '../../support/fakes/faulty-store.ts'
 import { ArchiveFixture, OFFSETS, TIERED } from '../../support/fixtures/archive-fixture.ts'
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
+import { releaseRetention } from '../../support/fixtures/retention-hold.ts'
 import { deferred } from '../../support/runtime/wait.ts'
 
 const STORAGE_ERROR = 'KAFKA_STORAGE_ERROR'
@@ -476,6 +477,7 @@ it('a restored cluster reads the archive of the original, and never changes it',
   const restored = await ArchiveFixture.start(0, {}, store)
   restored.cluster.environment.advance(120_000)
   await restored.join({}, await backups.restore())
+  await restored.cluster.done(releaseRetention(restored.running[0]!.broker.broker))
   await restored.alter(TIERED)
   await restored.archive('only in the copy')
   expect(await restored.read()).toEqual(['a', 'b', 'c', 'only in the copy'])

@@ -8,6 +8,7 @@ import { erasureOf } from '../../../src/broker/erasure/stored-erasure.ts'
 import type { Broker } from '../../../src/broker/startup/broker.ts'
 import type { BackupReport } from '../../../src/model/broker/cluster-snapshot.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import { releaseRetention } from '../../support/fixtures/retention-hold.ts'
 import type { BrokerHost } from '../cluster/broker-host.ts'
 import { Violation } from '../cluster/violation.ts'
 import { applyRetention, runArchiveCheck } from './checks.ts'
@@ -143,6 +144,7 @@ export async function restore(site: Site): Promise<void> {
   site.snapshot = null
   site.needsAdoption = true
   await resume(site, { ...timeline, erasures: [...timeline.erasures, ...repeated] })
+  await site.change('release retention', async () => (await site.onBroker(releaseRetention)) !== null)
 }
 
 /** Gives the first broker the disk of a restore or a standby. The others get empty disks, and join as new brokers. */

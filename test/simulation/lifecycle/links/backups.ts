@@ -6,6 +6,7 @@ import { followRepository, promoteStandby } from '../../../../src/backup/restore
 import { ArchiveStore } from '../../../../src/broker/archive/archive-store.ts'
 import { deleteTopic } from '../../../../src/kafka-client/admin/topic-admin.ts'
 import { MemoryFileSystem } from '../../../../src/storage/files/memory-file-system.ts'
+import { releaseRetention } from '../../../support/fixtures/retention-hold.ts'
 import type { SimulatedProcess } from '../../cluster/clock.ts'
 import { Violation } from '../../cluster/violation.ts'
 import type { Region } from '../../links/link-simulation.ts'
@@ -94,6 +95,8 @@ export async function replaceCluster(
   await pair.persist('adopt the archive', () =>
     pair.onBroker(region, ({ archive }) => archive.loaded!.admin.adopt(false)),
   )
+  if (feature === 'recovery')
+    await pair.persist('release retention', () => pair.onBroker(region, releaseRetention))
   await (region === pair.source ? linkRestoredSource(pair, repository) : resumeRestoredMirror(pair))
   resume()
   pair.count(pairName('links', feature, pair.roleOf(region)))
