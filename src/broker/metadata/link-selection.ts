@@ -1,6 +1,6 @@
 import { getOrCreate } from '../../base/collections.ts'
 import { compileWildcardPattern } from '../../base/wildcard-pattern.ts'
-import type { Link } from '../../model/broker/link.ts'
+import type { Link, LinkedService } from '../../model/broker/link.ts'
 import { mirrorOf } from '../options/mirror-configs.ts'
 import { isReservedTopic } from './internal-topics.ts'
 import { linkOf } from './links.ts'
@@ -43,8 +43,31 @@ export function selectsGroup({ groups, excludedGroups = [] }: Link, groupId: str
 export function hasLink(image: Pick<MetadataImage, 'links' | 'topics'>, name: string): boolean {
   const topic = image.topics.get(name)
   if (topic !== undefined && mirrorOf(topic.configs) !== null) return true
-  const links = Array.from(image.links.keys(), (linkName) => linkOf(image, linkName)!)
-  return links.some((link) => selectsLocalName(link, name))
+  return linksOf(image).some((link) => selectsLocalName(link, name))
+}
+
+export function linksOf(image: Pick<MetadataImage, 'links'>): Link[] {
+  return Array.from(image.links.keys(), (name) => linkOf(image, name)!)
+}
+
+/** Returns whether a link shares a service's resource with the cluster from which a link copies the topic of that name. */
+export function isSharedWithSource(links: readonly Link[], service: LinkedService, name: string): boolean {
+  return links.some(
+    ({ services, sourceClusterId }) =>
+      services?.[service].includes(name) &&
+      links.some(
+        (link) => link.sourceClusterId === sourceClusterId && link.prefix === '' && selectsTopic(link, name),
+      ),
+  )
+}
+
+/** Returns whether a service consumes the records that a link has copied to a topic, given `readsMirroredUnlessSharedAs`. */
+export function consumesMirrored(
+  image: Pick<MetadataImage, 'links'>,
+  sharedAs: LinkedService | undefined,
+  topic: string,
+): boolean {
+  return sharedAs !== undefined && !isSharedWithSource(linksOf(image), sharedAs, topic)
 }
 
 /** Returns the link that would create a mirror with this name if its source had the topic, or null if there is none. */

@@ -12,6 +12,7 @@ import type { Mirrors } from './fetch/mirrors.ts'
 import {
   type ComparisonRequest,
   MIRROR_COMPARE_REQUEST,
+  MIRROR_HISTORY_REQUEST,
   MIRROR_STATUS_REQUEST,
   type MirrorDependencies,
 } from './mirror-dependencies.ts'
@@ -38,6 +39,9 @@ export class LazyMirrors {
     const { metadata, member } = dependencies
     member?.peers.serve(MIRROR_STATUS_REQUEST, IS_TOPIC_IDS, async (topicIds) =>
       (await this.load()).localStatus(topicIds),
+    )
+    member?.peers.serve(MIRROR_HISTORY_REQUEST, IS_TOPIC_IDS, async (topicIds) =>
+      (await this.load()).localHistory(topicIds),
     )
     member?.peers.serve(MIRROR_COMPARE_REQUEST, IS_COMPARISON, async (request) =>
       (await this.load()).compareLocally(request),

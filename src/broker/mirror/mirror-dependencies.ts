@@ -14,6 +14,9 @@ export const MIRROR_STATUS_REQUEST = 'mirror-status'
 /** The peer request that compares the partitions that a broker leads with their source. */
 export const MIRROR_COMPARE_REQUEST = 'mirror-compare'
 
+/** The peer request for whether a link has ever written the partitions that a broker leads. Its body lists topic IDs. */
+export const MIRROR_HISTORY_REQUEST = 'mirror-history'
+
 /** The body of `MIRROR_COMPARE_REQUEST`. See `WantedComparison`. */
 export interface ComparisonRequest {
   readonly link: string

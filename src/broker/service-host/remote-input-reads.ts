@@ -9,7 +9,9 @@ import type { RecordCursor, StoredRecord } from '../../protocol/records.ts'
 import type { ServiceSources } from '../../state-machine/service/define-service.ts'
 import { cloneRecord } from '../../state-machine/service/input/source-log.ts'
 import type { SourceEnd, SourcePage, SourceTopics } from '../../state-machine/service/input/source-topics.ts'
+import { consumesMirrored } from '../metadata/link-selection.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
+import { mirrorOf } from '../options/mirror-configs.ts'
 import { hasBeenSource, sourceConfigOf } from '../options/service-topic-configs.ts'
 import type { Partition } from '../partition/partition.ts'
 import { type LeaderRouting, registerLeaderQuery, type SourceDependencies } from './partition-leader-query.ts'
@@ -57,14 +59,17 @@ export function registerSourceQueries(
 /** Creates a lookup of the topics that a service reads or, on request, used to read. */
 export function createSourceFinder(
   { image }: MetadataNode,
-  sources: Pick<ServiceSources, 'reads'> | null,
+  sources: Pick<ServiceSources, 'reads' | 'readsMirroredUnlessSharedAs'> | null,
 ): SourceTopics['find'] {
   return (name, includesFormer = false) => {
     const topic = image.topics.get(name)
     if (topic === undefined || sources === null) return null
     const isFound =
       sources.reads(name, sourceConfigOf(topic.configs)) || (includesFormer && hasBeenSource(topic.configs))
-    return isFound ? { topicId: topic.id, partitionCount: topic.partitions.length } : null
+    if (!isFound) return null
+    const isConsumedMirror =
+      mirrorOf(topic.configs) !== null && consumesMirrored(image, sources.readsMirroredUnlessSharedAs, name)
+    return { topicId: topic.id, partitionCount: topic.partitions.length, isConsumedMirror }
   }
 }
 

@@ -8,6 +8,7 @@ import type { InputClient } from '../../state-machine/service/input/input-client
 import { SourceReader } from '../../state-machine/service/input/source-reader.ts'
 import type { DefinitionStatus, ServiceAccess } from '../../state-machine/service/service-access.ts'
 import { isInternalTopic } from '../metadata/internal-topics.ts'
+import { consumesMirrored } from '../metadata/link-selection.ts'
 import type { Partition } from '../partition/partition.ts'
 import { SourcePartition } from '../partition/service-input-partition.ts'
 import type { SourceDependencies } from './partition-leader-query.ts'
@@ -28,11 +29,13 @@ interface ReaderState {
 
 const CREATE_TOPIC_RETRY_MS = 1_000
 
-/** Skips mirrored records, also after a promotion. The services of their own cluster have acted on them. */
+/** Skips mirrored records, also after a promotion, unless `includesMirrored` returns true. Their own cluster acts on them. */
 class LocalRecords extends SourcePartition {
+  includesMirrored = () => false
+
   override async visit(offset: number, consume: (record: RecordCursor) => boolean): Promise<number> {
     const { marks } = this.partition.log
-    if (offset >= marks.mirroredEnd) return super.visit(offset, consume)
+    if (offset >= marks.mirroredEnd || this.includesMirrored()) return super.visit(offset, consume)
     // A topic that was attached for a failback has local records before the mirrored ones.
     const skipTo = (from: number): number => {
       const index = marks.indexAt(from)
@@ -187,18 +190,22 @@ export class SourceReaderManager {
   }
 
   #createReader(partition: Partition): SourceReader {
-    const { access, batchThreads, environment, logger } = this.#dependencies
+    const { access, batchThreads, environment, logger, metadata } = this.#dependencies
     const source = new LocalRecords(partition, batchThreads, environment)
+    source.includesMirrored = () =>
+      consumesMirrored(metadata.image, this.#sources.readsMirroredUnlessSharedAs, partition.topic)
+    const mirroredEnd = () =>
+      partition.config.mirror === null ? partition.log.marks.mirroredEnd : Number.MAX_SAFE_INTEGER
     // Never null, because readers start only after the service's internal topic exists.
     const machineOf = (key: string) => this.#service.partitionOf(key)!
     // Services can refer to the records of other topics by offset, so they must not consume an offset twice. A mirror that
-    // is copied again has no records that they consume, but a failover can give its old offsets to local ones.
+    // is copied again has no records that they refer to, but a failover can give its old offsets to local ones.
     const canRewind = partition.topic === RUN_MESSAGES_TOPIC || partition.config.mirror !== null
     return new SourceReader({
       source,
       consumers: this.#service,
       createDigest: (isFineGrained) =>
-        this.#sources.createDigest(partition.topic, machineOf, isFineGrained, source.id),
+        this.#sources.createDigest(partition.topic, machineOf, isFineGrained, source.id, mirroredEnd()),
       isPaused: () => this.#sources.isIndexOnly !== true && access.sourceDenial(partition.topicId) !== null,
       hasLost: canRewind ? (offset) => hasLost(partition, offset) : undefined,
       environment,

@@ -418,7 +418,7 @@ export function addLinkCommands(program: CliCommand): void {
     .option('--throttle <rate>', 'maximum read rate of each broker, such as 20MB', parseByteRate)
     .httpAction(linkVerify)
     .details(
-      'Exits with code 1 if it finds a difference, or cannot compare everything. After a promotion, it compares the offsets below the switch. If you interrupt it, the brokers finish their comparisons.',
+      'Exits with code 1 if it finds a difference, or cannot compare everything. After a promotion, that includes records and consumers that were left behind at the source. If you interrupt it, the brokers finish their comparisons.',
     )
     .examples('millrace link verify kafka --throttle 20MB')
   addStateCommands(command)
@@ -440,7 +440,7 @@ function addStateCommands(command: (usage: string) => CliCommand): void {
     .option('--dry-run', "only check, while the source's clients keep running")
     .option(
       '--quiet-period <duration>',
-      'how long no producer must have written, at most 15s (default: 2s)',
+      'minimum idle time of the source, at most 15s; 0s also skips the wait for slow clients (default: 2s)',
       parseDurationMs,
     )
     .httpAction(linkPromote)

@@ -27,6 +27,7 @@ export const counterManifest = {
   linked: { field: 'counters' },
   sources: {
     reads: (_topic, { sourceValues }) => COUNTER_ENABLE.name in sourceValues,
+    readsMirroredUnlessSharedAs: 'counters',
     definitionOf: (topic, { sourceValues, sourceOwners }) => ({
       owner: sourceOwners?.[COUNTER_ENABLE.name],
       permissions: COUNTER_ENABLE.permissions(topic, sourceValues[COUNTER_ENABLE.name]),

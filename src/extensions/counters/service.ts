@@ -38,6 +38,7 @@ export const counterService = defineService<
   }),
   sources: {
     ...counterManifest.sources,
-    createDigest: (topic, machineOf, isPerRecord) => new IncrementDigest(topic, machineOf, isPerRecord),
+    createDigest: (topic, machineOf, isPerRecord, { partition }, mirroredEnd = 0) =>
+      new IncrementDigest(topic, machineOf, isPerRecord, { partition, mirroredEnd }),
   },
 })

@@ -7,6 +7,7 @@ import type { HttpRequest, HttpRoute } from '../../endpoint/http-route.ts'
 import type { RespCommand, RespInfoSource } from '../../endpoint/resp-command.ts'
 import type { LockTokenLookup, LockTokenRange } from '../../model/broker/fencing-token.ts'
 import type { Isolation } from '../../model/broker/isolation.ts'
+import type { LinkedService } from '../../model/broker/link.ts'
 import type { Authenticator } from '../../model/security/access-control.ts'
 import { Keyring } from '../../model/security/keyring.ts'
 import type { Owner } from '../../model/security/owner.ts'
@@ -46,6 +47,11 @@ export interface ServiceSources {
     config: SourceConfig,
   ): { readonly owner: Owner | undefined; readonly permissions: readonly Permission[] }
   readonly createDigest: DigestFactory
+  /**
+   * Set if the service also consumes the records that a link has copied. It still skips them if a link lists the topic's
+   * name in this field, and so gets their effects from the same source.
+   */
+  readonly readsMirroredUnlessSharedAs?: LinkedService
   /**
    * Returns the route to the state machine that re-reads this partition's records through `recordFor`.
    * Retention preserves the records that this machine needs.

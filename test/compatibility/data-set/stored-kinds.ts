@@ -96,6 +96,7 @@ const WITHOUT_SAMPLE: Readonly<Record<string, string>> = {
   'runtime retired-slots': 'needs a full memory budget',
   'counters windows-dropped': 'needs a full memory budget',
   'counters clock-rewound': 'needs a clock that is set back',
+  'counters counted-ranges': 'needs feature level 2',
   'share-state reopened': 'needs a dead letter that cannot be written',
   'delayed deleted': 'needs pending records that are lost without a request',
   'group record 4': 'is obsolete, and only written as a tombstone',

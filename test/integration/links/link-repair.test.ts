@@ -341,8 +341,7 @@ describe('the readers of a partition that is copied again', () => {
     await a.create('orders', 0, { 'counter.enable': 'true' })
     for (const padding of [500_000, 0, 0, 0]) await increment(a, padding)
     await b.mirror(a)
-    // An exact read waits until the service has passed the mirrored records.
-    await eventually(async () => expect(await count()).toMatchObject({ status: 404 }))
+    await eventually(async () => expect(await count()).toMatchObject({ value: '4' }))
     // The first batch uses up the throttle.
     await b.link('update l --throttle 10KB')
     await b.expectStatus({ state: 'mirroring' })
@@ -351,7 +350,7 @@ describe('the readers of a partition that is copied again', () => {
     await a.api.stop()
     expect(await b.link('failover l')).toMatchObject({ exitCode: 0 })
     await increment(b)
-    expect(await count()).toMatchObject({ value: '1' })
+    expect(await count()).toMatchObject({ value: '5' })
   })
 })
 

@@ -205,13 +205,13 @@ describe('link verify', () => {
     expect(await b.link('verify l --topics orders')).toMatchObject({ exitCode: 0 })
   })
 
-  it('warns of lost records that follow an open transaction', async () => {
+  it('fails for lost records that follow an open transaction', async () => {
     const [a, b] = await startPair()
     const transaction = await TransactionalProducer.open(a.kafka, 't', 60_000)
     await transaction.send('orders', { value: Buffer.from('x') })
     await a.produce('orders')
     await b.link('failover l')
-    expect(await b.link('verify l')).toMatchObject(success(/offset 5, but the source ends at 7/))
+    expect(await b.link('verify l')).toMatchObject(failure(/offset 5, but the source ends at 7/))
   })
 
   it('keeps to its throttle, and reports its progress', async () => {
@@ -288,15 +288,15 @@ describe('link verify after a promotion', () => {
     await b.produce('orders', 2)
     await b.commit('billing', 'orders', 7)
     expect(await b.link('verify l')).toEqual(success(/^verified link l: compared 1 partition and 1 group/m))
-    await a.produce('orders')
-    expect(await b.link('verify l')).toMatchObject(
-      success(/switch was at offset 5, but the source ends at 6/),
-    )
     await loseRecords(b, () => b.produce('orders'))
     expect(await b.link('verify l')).toMatchObject(failure(/lacks the record at offset 0/))
     const topics = [{ name: 'orders', partitions: [{ partitionIndex: 0, offset: 5 }] }]
     await a.kafka.sendToAny('DeleteRecords', { timeoutMs: 5_000, topics })
     expect(await b.link('verify l')).toMatchObject({ exitCode: 0 })
+    await a.produce('orders')
+    expect(await b.link('verify l')).toMatchObject(
+      failure(/switch was at offset 5, but the source ends at 6/),
+    )
   })
 
   it('does not succeed for a topic that was never mirrored, and was created here', async () => {
@@ -329,6 +329,7 @@ describe('link verify after a promotion', () => {
     await b.link(PROMOTE)
     // Kafka leaves out the topics that the user may not describe.
     isHidden = true
+    expect(await b.link('verify l')).toMatchObject(failure(/topic orders: it was not compared/))
     expect(await b.link('verify l --topics orders,other')).toMatchObject(failure(/topic orders/))
   })
 
@@ -342,7 +343,9 @@ describe('link verify after a promotion', () => {
         await cluster.produce('orders')
         expect(await firstOffsetOf(cluster)).toBeGreaterThan(4)
       })
-      expect(await pair[1].link('verify l')).toMatchObject({ exitCode: 0 })
+      // The source can only be compacted by writing to it, and those records are the only difference.
+      const onlyLaterRecords = failure(/its later records(; [^;]* can explain)?\n.*found 1 error/)
+      expect(await pair[1].link('verify l')).toMatchObject(index === 0 ? onlyLaterRecords : { exitCode: 0 })
     }
   })
 })

@@ -523,7 +523,7 @@ describe('a mirror topic', () => {
     }
   })
 
-  it('counts the local records before and after the mirrored ones', async () => {
+  it('counts the mirrored records, and the local ones before and after them', async () => {
     const vote = (value: string, baseOffset = 0) =>
       encodeBatch({
         baseOffset,
@@ -546,7 +546,7 @@ describe('a mirror topic', () => {
     await produce(client, 't', vote('1'))
     await vi.waitFor(async () => {
       const response = await fetch(`${broker.httpUrl}/v1/counters/t/k?mode=exact`)
-      expect(await response.json()).toMatchObject({ value: '101', as_of_offset: [3] })
+      expect(await response.json()).toMatchObject({ value: '111', as_of_offset: [3] })
     }, 8_000)
   })
 

@@ -1,4 +1,4 @@
-import { isSameJson } from '../../../base/collections.ts'
+import { chunksOf, isSameJson } from '../../../base/collections.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { withTimeout } from '../../../base/timing.ts'
@@ -20,12 +20,20 @@ import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { OFFSETS_TOPIC } from '../../metadata/internal-topics.ts'
 import { selectsGroup } from '../../metadata/link-selection.ts'
 import { sourceErrorMessage } from '../source-cluster.ts'
-import { auditAsOwner, type LinkContext, mapInChunks, onTopic, ownerDenial } from './link-context.ts'
+import {
+  auditAsOwner,
+  type LinkAccess,
+  type LinkContext,
+  mapInChunks,
+  onTopic,
+  ownerDenial,
+} from './link-context.ts'
 import { errorProblem, LinkError, type LinkProblem, warningProblem } from './link-problem.ts'
 import { checkSize, ITEM_TIMEOUT_MS } from './source-session.ts'
 
 const GROUPS_MAX = 20_000
 const GROUP_ID_LENGTH_MAX = 1_000
+const GROUPS_PER_DESCRIPTION_MAX = 100
 
 /** A group of the source. `state` is '' if the source is too old to list it. */
 export interface SourceGroup {
@@ -129,6 +137,38 @@ export async function readGroupOffsets(
     if (!(error instanceof ClientError)) throw error
     return errorProblem('group', groupId, `at the source: ${sourceErrorMessage(error)}`)
   }
+}
+
+/**
+ * Resolves to an error for each source group, of any type, with a member that is assigned one of the local topics `topics`.
+ * Such a member may never have committed an offset.
+ */
+export async function memberProblems(
+  link: Link,
+  access: LinkAccess,
+  groups: readonly SourceGroup[],
+  topics: ReadonlySet<string>,
+): Promise<LinkProblem[]> {
+  const check = async (source: Cluster, groupId: string) => {
+    try {
+      const { members } = await describeMembership(source, groupId)
+      const assigned = members.flatMap(({ assignment }) => assignment)
+      const found = assigned.find(({ topic }) => topics.has(link.prefix + topic))
+      const message = `it still has members at the source that read ${found?.topic}: stop them, or wait for their session timeout`
+      return found ? errorProblem('group', groupId, message) : []
+    } catch (error) {
+      if (isKafkaError(error, 'GROUP_ID_NOT_FOUND')) return []
+      if (!(error instanceof ClientError)) throw error
+      return errorProblem('group', groupId, `at the source: ${sourceErrorMessage(error)}`)
+    }
+  }
+  const problems: LinkProblem[] = []
+  const active = groups.filter(({ state }) => !/^(empty|dead)$/i.test(state))
+  for (const chunk of chunksOf(active, GROUPS_PER_DESCRIPTION_MAX)) {
+    const found = await access.read(link, (source) => mapInChunks(chunk, (one) => check(source, one.groupId)))
+    problems.push(...found.flat())
+  }
+  return problems
 }
 
 /** Returns the warning for a share group of the source. */

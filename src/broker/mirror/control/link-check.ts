@@ -16,8 +16,15 @@ import {
   batchMagic,
   batchRecordCount,
 } from '../../../protocol/record-batch.ts'
-import { selectsGroup, selectsTopic } from '../../metadata/link-selection.ts'
+import {
+  isSharedWithSource,
+  linksOf,
+  selectsGroup,
+  selectsLocalName,
+  selectsTopic,
+} from '../../metadata/link-selection.ts'
 import { mirrorOf } from '../../options/mirror-configs.ts'
+import { hasBeenSource } from '../../options/service-topic-configs.ts'
 import { isSameBatch } from '../fetch/source-batches.ts'
 import { sourceErrorMessage } from '../source-cluster.ts'
 import { ALTER_CLUSTER, checkAcls } from './acl-sync.ts'
@@ -140,8 +147,25 @@ async function checkServices(context: LinkContext, link: Link): Promise<LinkProb
     link.copiesAcls && !context.owners.isEnforced
       ? 'this cluster has no authorizer, so it cannot use copied ACLs'
       : (ownerDenial(context, link, permissions) ??
+        doubleCountError(context, link) ??
         (link.services ? await (await context.services.loadLinks()).probe(link) : null))
   return error === null ? [] : [errorProblem('link', link.name, error)]
+}
+
+/** Returns an error if the link would merge the source's count of records that this cluster has counted too. */
+function doubleCountError({ metadata: { image } }: LinkContext, link: Link): string | null {
+  const stored = linksOf(image)
+  const others = stored.filter(({ name }) => name !== link.name)
+  const name = link.services?.counters.find(
+    (name) =>
+      hasBeenSource(image.topics.get(name)?.configs ?? new Map()) &&
+      stored.some((other) => selectsLocalName(other, name)) &&
+      !isSharedWithSource(stored, 'counters', name) &&
+      isSharedWithSource([...others, link], 'counters', name),
+  )
+  return name === undefined
+    ? null
+    : `this cluster has counted the mirrored records of ${name}, so sharing its counters with the source would count them twice: pause the link, and delete the topic and its counters first`
 }
 
 async function checkTopics(

@@ -56,12 +56,15 @@ export function formatProblems(problems: readonly LinkProblem[]): string {
   return listed.join('; ') + (moreCount > 0 ? `; and ${moreCount} more` : '')
 }
 
-/** Returns at most `count` problems, errors first. */
+/** Returns at most `count` problems, errors first. The last one reports any that are omitted. */
 export function worstOf(
   problems: readonly LinkProblem[],
   count = REPORTED_PROBLEMS_MAX,
 ): readonly LinkProblem[] {
-  return [...problems.filter(isError), ...problems.filter((problem) => !isError(problem))].slice(0, count)
+  const sorted = [...problems.filter(isError), ...problems.filter((problem) => !isError(problem))]
+  if (sorted.length <= count) return sorted
+  const message = `${sorted.length - count + 1} more problems are not listed`
+  return [...sorted.slice(0, count - 1), { ...sorted[count - 1]!, type: 'link', name: '', message }]
 }
 
 /** Converts the result of `submitEach` for `topics` to problems. */

@@ -303,11 +303,14 @@ const ROUTES = {
       properties: {
         topics: CHOSEN_TOPICS,
         grant_writes: GRANT_WRITES,
-        quiet_ms: integer('How long no producer must have written to the source.', {
-          minimum: 0,
-          maximum: 15_000,
-          default: 2_000,
-        }),
+        quiet_ms: integer(
+          'How long no client of the source must have written or committed. Unless it is 0, a client that pauses for longer must have been idle for twice its pause, at most 90 s.',
+          {
+            minimum: 0,
+            maximum: 15_000,
+            default: 2_000,
+          },
+        ),
         dry_run: boolean("Promotes nothing, and checks only what does not depend on the source's clients.", {
           default: false,
         }),

@@ -14,6 +14,7 @@ import {
   listAllSourceGroups,
   listOrphanedGroups,
   listSourceGroups,
+  memberProblems,
   OffsetCopier,
   type RoundKind,
   readGroupOffsets,
@@ -29,6 +30,7 @@ import {
   windowOf,
 } from './link-context.ts'
 import { errorProblem, failureOf, isError, LinkError, type LinkProblem } from './link-problem.ts'
+import { SourceActivity } from './source-activity.ts'
 import { SourceSession } from './source-session.ts'
 import {
   configWarningsOf,
@@ -74,6 +76,7 @@ export class LinkSync {
   /** The monotonic time before which a failover loses no record, as of the controller's latest poll, or null. */
   completeMs: number | null = null
   readonly acls: AclCopier
+  readonly activity: SourceActivity
   readonly #context: LinkContext
   readonly #session: SourceSession
   readonly #offsets = new OffsetCopier()
@@ -90,6 +93,7 @@ export class LinkSync {
     this.#session = new SourceSession(context)
     this.#erasures = new ErasureCopier(context, this)
     this.acls = new AclCopier(context, this)
+    this.activity = new SourceActivity(context.environment)
   }
 
   /** The time of `covered`, or null if there is none, a mirror has been deleted since, or the source is not the writer. */
@@ -234,7 +238,9 @@ export class LinkSync {
         : listAllSourceGroups(link, source, problems),
     )
     round.groups = groups
-    this.#offsets.retainOnly(new Set(groups.map(({ groupId }) => groupId)))
+    const groupIds = new Set(groups.map(({ groupId }) => groupId))
+    this.#offsets.retainOnly(groupIds)
+    this.activity.retainOnly(groupIds)
   }
 
   async #copyOffsets(round: Round, promoted: ReadonlySet<string> | null): Promise<void> {
@@ -267,6 +273,7 @@ export class LinkSync {
       const copy = (local: Cluster) =>
         mapInChunks(results, async (group) => {
           if ('severity' in group) return group
+          this.activity.observe(group)
           const unprotected = group.offsets.length > 0 && this.acls.groupObstacle(link, group.groupId)
           if (unprotected) return unprotected
           const obstacle = isFinal ? promotionObstacle(group, endOffsets) : null
@@ -276,6 +283,7 @@ export class LinkSync {
       for (const problem of await this.change(link, () => asOwner(context, link, copy)))
         if (problem !== null) problems.push(problem)
     }
+    if (isFinal) problems.push(...(await memberProblems(link, this, groups, topics)))
     if (kind !== 'periodic')
       for (const { groupId, type } of groups) if (type === 'share') problems.push(shareGroupWarning(groupId))
   }

@@ -10,7 +10,7 @@ import { selectsTopic } from '../../metadata/link-selection.ts'
 import type { TopicImage } from '../../metadata/metadata-image.ts'
 import { mirrorOf } from '../../options/mirror-configs.ts'
 import type { ComparisonRequest } from '../mirror-dependencies.ts'
-import { listAllSourceGroups, readGroupOffsets } from './group-sync.ts'
+import { listAllSourceGroups, memberProblems, readGroupOffsets } from './group-sync.ts'
 import {
   asOwner,
   isStoppedForGood,
@@ -18,7 +18,7 @@ import {
   mapInChunks,
   partitionStatusOf,
 } from './link-context.ts'
-import { errorProblem, LinkError, type LinkProblem, warningProblem } from './link-problem.ts'
+import { errorProblem, isError, LinkError, type LinkProblem, warningProblem } from './link-problem.ts'
 import type { LinkSync } from './link-sync.ts'
 import { listSourceTopics } from './source-topics.ts'
 
@@ -133,16 +133,17 @@ export async function verifyLink(
   // A promoted cluster can have topics and partitions of its own.
   const counts = new Map(listed.map(({ name, partitionCount }) => [name, partitionCount]))
   const topics = linked.filter(({ name }) => counts.has(name))
+  let compared: readonly PartitionComparison[] = []
   const inspect = async () => {
     const elapsedMs = Math.ceil(context.environment.monotonicMs() - startMs)
     const wanted = { ageMsMax: ageMsMax + elapsedMs, isToEnd: false, bytesPerSecondMax }
-    const compared = await compareTopics(context, link, topics, wanted)
+    compared = await compareTopics(context, link, topics, wanted)
     const partitions = compared.filter(({ topic, partition }) => partition < counts.get(topic)!)
     return summarize(partitions, await partitionStatusOf(context, topics))
   }
   const first = await inspect()
   if (!first.isComplete) return { ...first, groupCount: 0 }
-  const groups = await sync.rounds.run(() => verifyGroups(context, link, sync, topics))
+  const groups = await sync.rounds.run(() => verifyGroups(context, link, sync, topics, compared))
   // The round can have copied a config or an erasure request, after which a partition is compared again.
   const { problems, ...last } = await inspect()
   const localCounts = new Map(topics.map(({ name, partitions }) => [name, partitions.length]))
@@ -151,12 +152,12 @@ export async function verifyLink(
     const message = `this cluster has only ${count} of its ${partitionCount} partitions, because the link has skipped them or the source has created them since; --topics selects the other topics`
     return count < partitionCount ? errorProblem('topic', name, message) : []
   })
-  // `unlisted` has the mirrors. A promoted topic cannot be distinguished from one that was created after the switch.
-  for (const { name, configs } of linked) {
-    if (counts.has(name) || mirrorOf(configs) !== null) continue
-    const problem = names === null ? warningProblem : errorProblem
-    unlisted.push(problem('topic', name, 'it was not compared, because the source does not list it'))
-  }
+  // `unlisted` has the mirrors. The patterns also match the topics that were created here after the switch.
+  const localOnly = linked.filter(({ name, configs }) => !counts.has(name) && mirrorOf(configs) === null)
+  const mirrored = await (await context.mirrors.load()).everMirrored(localOnly)
+  for (const { name } of localOnly)
+    if (names !== null || mirrored.has(name))
+      unlisted.push(errorProblem('topic', name, 'it was not compared, because the source does not list it'))
   const all = [
     ...problems,
     ...groups.problems,
@@ -198,7 +199,13 @@ function summarize(comparisons: readonly PartitionComparison[], statuses: readon
  * Compares the group offsets of both clusters. The source's consumers can be running, so it reads the source before and
  * after a round, and compares the offsets that have not moved. Call it from a task of `LinkSync.rounds`.
  */
-async function verifyGroups(context: LinkContext, link: Link, sync: LinkSync, topics: readonly TopicImage[]) {
+async function verifyGroups(
+  context: LinkContext,
+  link: Link,
+  sync: LinkSync,
+  topics: readonly TopicImage[],
+  compared: readonly PartitionComparison[],
+) {
   const problems: LinkProblem[] = []
   const names = new Set(topics.map(({ name }) => name))
   const listed = await sync.read(link, (source) => listAllSourceGroups(link, source, problems))
@@ -222,34 +229,45 @@ async function verifyGroups(context: LinkContext, link: Link, sync: LinkSync, to
   if (statuses.length > 0) problems.push(...(await sync.run(link, 'check', names)))
   const groups = [...(await readSource())].filter(([, offsets]) => offsets.length > 0)
   const mirrorEnds = new Map(statuses.map((status) => [keyOf(status), status.endOffset ?? 0]))
+  const comparedEnds = new Map(compared.map((comparison) => [keyOf(comparison), comparison.endOffset]))
+  const promoted = new Set(topics.filter(({ configs }) => mirrorOf(configs) === null).map(({ name }) => name))
+  if (promoted.size > 0) problems.push(...(await memberProblems(link, sync, listed, promoted)))
   const differences = await asOwner(context, link, (local) =>
     mapInChunks(groups, async ([groupId, offsets]) => {
       const ours = await fetchCommittedOffsets(local, groupId, null, false)
-      return compareOffsets(groupId, [before.get(groupId) ?? [], offsets], ours, mirrorEnds)
+      return compareOffsets(groupId, [before.get(groupId) ?? [], offsets], ours, mirrorEnds, comparedEnds)
     }),
   )
   return { count: groups.length, problems: [...problems, ...differences.flat()] }
 }
 
-/** Returns the first offset of a group that differs. `mirrorEnds` has no entry for a promoted partition. */
+/**
+ * Returns the worst offset of a group that differs. `mirrorEnds` has no entry for a promoted partition, whose entry in
+ * `comparedEnds` is the offset of the switch.
+ */
 function compareOffsets(
   groupId: string,
   [before, after]: readonly [readonly CommittedOffset[], readonly CommittedOffset[]],
   local: readonly CommittedOffset[],
   mirrorEnds: ReadonlyMap<string, number>,
+  comparedEnds: ReadonlyMap<string, number>,
 ): LinkProblem[] {
   const earlier = new Map(before.map((entry) => [keyOf(entry), entry.offset]))
   const ours = new Map(local.map((entry) => [keyOf(entry), entry]))
-  for (const entry of after) {
+  const problems = after.flatMap((entry) => {
     const copy = ours.get(keyOf(entry))
     const end = mirrorEnds.get(keyOf(entry))
-    if (copy?.offset === entry.offset || earlier.get(keyOf(entry)) !== entry.offset) continue
+    const hasMoved = earlier.get(keyOf(entry)) !== entry.offset
+    if (hasMoved && end === undefined)
+      return errorProblem('group', groupId, `it still commits offsets in ${entry.topic} at the source`)
+    if (hasMoved || copy?.offset === entry.offset) return []
     const message = `its offset in ${entry.topic} [${entry.partition}] is ${copy?.offset ?? 'missing'}, and ${entry.offset} at the source`
     // A round limits each copy to the end of the mirror.
-    if (end !== undefined && entry.offset <= end) return [errorProblem('group', groupId, message)]
+    if (end !== undefined) return entry.offset <= end ? errorProblem('group', groupId, message) : []
     // After a promotion, each cluster's consumers commit their own offsets.
-    if (end === undefined && (copy === undefined || copy.isCopied))
-      return [warningProblem('group', groupId, message)]
-  }
-  return []
+    if (copy !== undefined && !copy.isCopied) return []
+    const isRepeated = Math.min(entry.offset, comparedEnds.get(keyOf(entry)) ?? 0) > (copy?.offset ?? -1)
+    return (isRepeated ? errorProblem : warningProblem)('group', groupId, message)
+  })
+  return (problems.some(isError) ? problems.filter(isError) : problems).slice(0, 1)
 }

@@ -26,7 +26,8 @@ const COMPARISON_AGE_MS_MAX = 24 * 3_600_000
  * groups and configs once more, and has the leaders compare the records that no recent comparison covers. It succeeded
  * if no problem is an error.
  * @param names the local topics to promote, or null for all that the link selects
- * @param quietMs null for a dry run, which ignores everything that ends when the source's clients stop
+ * @param quietMs null for a dry run, which ignores everything that ends when the source's clients stop. Unless it is 0,
+ * the attempt also fails while a slower client may only be pausing.
  * @throws LinkError if no later attempt can succeed either
  */
 export async function preparePromotion(
@@ -62,11 +63,11 @@ export async function preparePromotion(
   await Promise.all([compareTopics(context, link, topics, wanted), sleep(context.environment, quietMs ?? 0)])
   // The round limits the groups' offsets to the local ends, so those must be final before it.
   const statuses = await partitionStatusOf(context, topics)
-  const copied = await sync.run(
-    link,
-    quietMs === null ? 'check' : 'final',
-    new Set(topics.map(({ name }) => name)),
-  )
+  const promoted = new Set(topics.map(({ name }) => name))
+  const copied = await sync.run(link, quietMs === null ? 'check' : 'final', promoted)
+  // This precedes the last reading of the ends, because it can take seconds.
+  const pausing = quietMs ? await sync.activity.producerProblems(link, sync, partitions, ends) : []
+  if (quietMs) pausing.push(...sync.activity.consumerProblems(promoted, quietMs))
   // The round can have changed a config, after which a partition is compared again.
   const comparisons = await compareTopics(context, link, topics, wanted)
   const stableEnds = await readEnds(READ_COMMITTED)
@@ -94,6 +95,7 @@ export async function preparePromotion(
   return [
     ...copied.filter(({ type, name }) => type !== 'topic' || (names?.includes(name) ?? true)),
     ...waiting,
+    ...pausing,
     ...currentTopics().flatMap((topic) => delayTopicProblems(link, topic, statuses)),
     ...acceptedGapWarnings(link, topics),
   ]

@@ -27,8 +27,8 @@ const SOURCE_TOPIC_CONFIG = 1
 export const CLUSTER_ID_PATTERN = /^[\w.+=/-]{1,128}$/
 
 /**
- * The topic configs that a link copies. Replication settings belong to each cluster. A built-in service does not read
- * mirrored records, so its config takes effect after the promotion.
+ * The topic configs that a link copies. Replication settings belong to each cluster. Of the built-in services, only the
+ * counters read mirrored records.
  */
 const COPIED_CONFIGS = [
   'allow.ignored.headers',
@@ -225,6 +225,10 @@ export function configWarningsOf({ name, configs, omittedConfigs }: DescribedTop
   const services = SOURCE_CONFIG_NAMES.filter((config) => configs.get(config) != null)
   return [
     ...(omittedConfigs.length > 0 ? [`configs that are not copied: ${omittedConfigs.join(', ')}`] : []),
-    ...services.map((config) => `${config} applies only to records that are written after the promotion`),
+    ...services.map((config) =>
+      config === 'counter.enable'
+        ? `${config} counts the records that the link copies, but not those that the source has already deleted`
+        : `${config} applies only to records that are written after the promotion`,
+    ),
   ].map((message) => warningProblem('topic', name, message))
 }

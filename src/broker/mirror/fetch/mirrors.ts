@@ -12,6 +12,7 @@ import { tryRequest } from '../../peers/peer-network.ts'
 import {
   type ComparisonRequest,
   MIRROR_COMPARE_REQUEST,
+  MIRROR_HISTORY_REQUEST,
   MIRROR_STATUS_REQUEST,
   type MirrorDependencies,
 } from '../mirror-dependencies.ts'
@@ -157,19 +158,53 @@ export class Mirrors {
 
   /** Like `compare`, for the partitions that this broker leads. */
   async compareLocally(request: ComparisonRequest): Promise<PartitionComparison[]> {
-    const { registry, metadata, environment } = this.#dependencies
+    const { metadata, environment } = this.#dependencies
     const { topicIds, ageMsMax, isToEnd, bytesPerSecondMax } = request
     const link = linkOf(metadata.image, request.link)
     if (link === null) return []
     const throttle = bytesPerSecondMax === null ? null : comparisonThrottle(environment, bytesPerSecondMax)
-    const verifiers = topicIds
-      .flatMap((id) =>
-        metadata.image.topicsById.get(id)?.partitions.map(({ index }) => registry.getById(id, index)),
-      )
-      .flatMap((partition) => (partition?.replica.isReadyLeader ? this.#verifierOf(partition) : []))
+    const verifiers = this.#ledPartitionsOf(topicIds).map((partition) => this.#verifierOf(partition))
     const running = verifiers.map((one) => one.compare(this.#sourceOf(link), { ageMsMax, isToEnd, throttle }))
     await withTimeout(environment, COMPARISON_WAIT_MS, Promise.all(running), undefined)
     return verifiers.map((verifier) => verifier.status())
+  }
+
+  /** Resolves to the names of those topics that a link may have written: all but the ones whose leaders deny it. */
+  async everMirrored(topics: readonly TopicImage[]): Promise<Set<string>> {
+    const ids = topics.map(({ id }) => id)
+    const unknown = (topic: string, partition: number) => ({
+      topic,
+      partition,
+      leaderEpoch: -1,
+      wasMirror: true,
+    })
+    const reports = await this.#askLeaders(
+      topics,
+      MIRROR_HISTORY_REQUEST,
+      ids,
+      () => this.localHistory(ids),
+      unknown,
+    )
+    return new Set(reports.filter(({ wasMirror }) => wasMirror).map(({ topic }) => topic))
+  }
+
+  /** Returns whether a link has ever written each partition of these topics that this broker leads. */
+  localHistory(topicIds: readonly Uuid[]): (PartitionReport & { readonly wasMirror: boolean })[] {
+    return this.#ledPartitionsOf(topicIds).map(({ topic, index, replica, log }) => ({
+      topic,
+      partition: index,
+      leaderEpoch: replica.leaderEpoch,
+      wasMirror: log.marks.last().mirroredEnd !== undefined,
+    }))
+  }
+
+  #ledPartitionsOf(topicIds: readonly Uuid[]): Partition[] {
+    const { registry, metadata } = this.#dependencies
+    return topicIds
+      .flatMap((id) =>
+        metadata.image.topicsById.get(id)?.partitions.map(({ index }) => registry.getById(id, index)),
+      )
+      .flatMap((partition) => (partition?.replica.isReadyLeader ? partition : []))
   }
 
   /** Sends a request to each broker that leads a partition of `topics`, and resolves to one report per partition. */

@@ -192,9 +192,9 @@ export class PartitionVerifier {
     if (isPromoted && mirroredEnd === undefined && sourceStart < writtenEnd)
       throw new Error('the link has never copied it')
     const switchOffset = mirroredEnd ?? writtenEnd
-    const warning =
+    const otherEnd =
       isPromoted && writtenEnd !== switchOffset
-        ? `the switch was at offset ${switchOffset}, but the source ends at ${writtenEnd}${writtenEnd > switchOffset ? ': its later records are not in this cluster, so check for a producer that still writes there' : ''}`
+        ? `the switch was at offset ${switchOffset}, but the source ends at ${writtenEnd}`
         : null
     run.endOffset = isPromoted ? Math.min(run.endOffset, sourceEnd) : sourceEnd
     if (!isPromoted) run.endOffset = await this.#catchUp(run, sourceEnd)
@@ -240,8 +240,12 @@ export class PartitionVerifier {
       })
     }
     const isLarge = run.endOffset - run.offset >= LARGE_OFFSET_COUNT
-    const difference = await (isLarge ? source.largeComparisons.run(1, compare) : compare())
-    run.message = difference?.reason ?? warning
+    let difference = await (isLarge ? source.largeComparisons.run(1, compare) : compare())
+    if (otherEnd !== null && writtenEnd > switchOffset) {
+      const reason = `${otherEnd}: stop any producer that still writes there, and copy its later records`
+      difference = { reason: difference === null ? reason : `${reason}; ${difference.reason}`, gaps: null }
+    }
+    run.message = difference?.reason ?? otherEnd
     return difference
   }
 

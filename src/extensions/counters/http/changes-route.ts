@@ -50,9 +50,13 @@ export function changesRoute(port: CounterPort): HttpRoute {
     route,
     objectOf({ cursor: nullOr(isCursor) }),
     async ({ cursor }, request): Promise<ChangesPage> => {
+      const namespace = request.parameters['namespace'] as string
+      if (port.sourceTopics?.find(namespace)?.isConsumedMirror) {
+        const error = `namespace ${namespace} counts a mirror topic, whose source can have counted the same records: it is shared after the promotion`
+        return { counters: [], cursor: cursor ?? [], hasMore: false, error }
+      }
       if (cursor === null || (await port.isUnused()))
         return { counters: [], cursor: [], hasMore: false, error: null }
-      const namespace = request.parameters['namespace'] as string
       const command = { kind: 'export', namespace, bytesMax: PAGE_BYTES / port.partitionCount } as const
       const replies = await Promise.all(
         port.allPartitions.map((partition) =>

@@ -94,6 +94,8 @@ export class CounterRouter {
    * Waits until the counter reflects all records currently in its source topic. Resolves to false on timeout.
    */
   async catchUp(namespace: string, name: string): Promise<boolean | Rejected> {
+    // Stale metadata can lack the topic, its config or some of its partitions.
+    if ((await this.#port.sourceTopics?.passBarrier()) === false) return { rejected: 'not-leader' }
     const source = this.#port.sourceTopics?.find(namespace)
     if (!source) return true
     const sourceEnds = await this.#fetchSourceEnds(source, [])

@@ -57,6 +57,7 @@ const TYPE_IDS = {
   inherited: 26,
   'inherited-dropped': 27,
   owned: 30,
+  // `counted-ranges` uses ID 31.
 } satisfies Readonly<Record<AuxiliaryEvent['kind'], number>>
 const KIND_BY_TYPE_ID = new Map(
   Object.entries(TYPE_IDS).map(([kind, typeId]) => [typeId, kind as AuxiliaryEvent['kind']]),

@@ -1,6 +1,7 @@
 import { textBytes } from '../../../base/byte-account.ts'
 import { addInt64, type Int64, parseInt64 } from '../../../base/int64.ts'
 import type { AuxiliaryChanges, CounterDelta } from './auxiliary-changes.ts'
+import type { RecordRange } from './counted-ranges.ts'
 import { type CounterEntry, type CounterEvent, countedEvent } from './counter-event.ts'
 import { ExpirationChanges } from './expiration/expiration-changes.ts'
 import { touchesToPersist } from './expiration/idle-expiry.ts'
@@ -103,6 +104,8 @@ export interface AggregatedIncrements {
   readonly otherSeconds: readonly Int64[]
   /** The updates to the counter's sketches, grouped by record. */
   readonly sketchUpdates: readonly (readonly SketchUpdate[])[]
+  /** Set if the digest has one entry per record. */
+  readonly record?: readonly [offset: number, timestamp: number] | undefined
 }
 
 /**
@@ -115,6 +118,8 @@ export interface TopicIncrements {
   readonly increments: readonly AggregatedIncrements[]
   /** The number of records that were not valid increments. */
   readonly invalidCount: number
+  /** The records of the digest. Those below `mirroredEnd` come from a link. A broker at feature level 1 can omit it. */
+  readonly origin?: { readonly partition: number; readonly range: RecordRange; readonly mirroredEnd: number }
 }
 
 /** The estimated memory of a counter, excluding its name. */

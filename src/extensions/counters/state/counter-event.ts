@@ -8,6 +8,7 @@ import {
   encodeAuxiliaryEvent,
   isAuxiliaryEvent,
 } from './auxiliary-event.ts'
+import type { CountedRanges, RecordRange } from './counted-ranges.ts'
 import { decodeSketchEvent, encodeSketchEvent, type SketchEvent } from './sketches/sketch-event.ts'
 import type { SerializedWindowSums } from './windows/window-sums.ts'
 
@@ -27,6 +28,7 @@ export type CounterEvent = { readonly namespace: string } & (
     }
   /** Adds to the time-window sums of counters. Ignored for counters whose windows are not tracked. */
   | { readonly kind: 'window-increments'; readonly increments: readonly WindowIncrement[] }
+  | ({ readonly kind: 'counted-ranges'; readonly partition: number } & CountedRanges)
   | AuxiliaryEvent
   | SketchEvent
 )
@@ -60,6 +62,7 @@ const packr = new Packr({ useRecords: false })
  * - `deleted` (1): name
  * - `window-sums` (2): name, sums and time zone
  * - `window-increments` (3): repeated name, time, amount and day
+ * - `counted-ranges` (31): partition, latest range and earlier range
  *
  * For the other types, see `encodeAuxiliaryEvent` and `encodeSketchEvent`.
  */
@@ -89,6 +92,14 @@ export const counterCodec: EventCodec<CounterEvent> = {
         const increments = [...chunksOf(fields.slice(2), 4)] as unknown as WindowIncrement[]
         return { kind: 'window-increments', namespace, increments }
       }
+      case 31: {
+        const [partition, latest, earlier] = fields.slice(2) as unknown as [
+          number,
+          RecordRange,
+          RecordRange | null,
+        ]
+        return { kind: 'counted-ranges', namespace, partition, latest, earlier }
+      }
       default:
         return decodeAuxiliaryEvent(fields) ?? decodeSketchEvent(fields)
     }
@@ -108,6 +119,8 @@ function encodeFields(event: CounterEvent): readonly unknown[] {
       return [2, event.namespace, event.name, event.sums, event.zone]
     case 'window-increments':
       return [3, event.namespace, ...event.increments.flat()]
+    case 'counted-ranges':
+      return [31, event.namespace, event.partition, event.latest, event.earlier]
     default:
       return isAuxiliaryEvent(event) ? encodeAuxiliaryEvent(event) : encodeSketchEvent(event)
   }

@@ -25,6 +25,7 @@ import { StateMap } from '../../../state-machine/state-map.ts'
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
 import { INCREMENTS_METRIC, SKETCHES_METRIC, SKIPPED_RECORDS_METRIC } from '../counter-metrics.ts'
 import { AuxiliaryStore } from './auxiliary-store.ts'
+import { pruneCountedRanges, setCountedRanges, withoutRepeats } from './counted-ranges.ts'
 import {
   CounterChangeBatch,
   changeWeight,
@@ -169,16 +170,22 @@ export class CounterMachine
 
   /**
    * Returns the events for the pre-aggregated increments of a source topic, or null if they could overflow
-   * and must be applied record by record.
+   * or repeat records, and must be applied record by record.
    */
   consumeDigest(digest: unknown, context: ServiceContext): InputDecision<CounterEvent> | null {
-    const { namespace, increments, invalidCount } = digest as TopicIncrements
+    const { namespace, invalidCount } = digest as TopicIncrements
+    const fresh = withoutRepeats(
+      digest as TopicIncrements,
+      this.#namespaces.get(namespace),
+      context.featureLevel,
+    )
+    if (fresh === null) return null
     const batch = this.#createBatch(context)
     this.#reservations.user = context.principal ?? NO_USER
     this.#reservations.canOverdraw = true
     let added = 0
     let skipped = invalidCount
-    for (const aggregate of increments) {
+    for (const aggregate of fresh.increments) {
       const result = batch.stageAggregated(namespace, aggregate, context.wallMs)
       if (result === null) {
         this.#reservations.release()
@@ -194,7 +201,7 @@ export class CounterMachine
     }
     this.#skippedRecords += skipped
     addTo(this.#incrementCounts, namespace, added)
-    return { events: [...batch.events(context.wallMs), ...this.#reservations.release()] }
+    return { events: [...batch.events(context.wallMs), ...fresh.events, ...this.#reservations.release()] }
   }
 
   applyRow([namespace, name, by]: [string, string, Int64], context: ServiceContext): Decision | RowError {
@@ -340,7 +347,9 @@ export class CounterMachine
       if (stored.counts.delete(event.name)) stored.memory.add(-counterBytes(event.name))
       this.#auxiliary.remove(stored, event.name)
       this.#expirations.remove(stored, event.name)
-    } else if (event.kind === 'configured') this.settings.apply(event, stored)
+      pruneCountedRanges(stored)
+    } else if (event.kind === 'counted-ranges') setCountedRanges(stored, event.partition, event)
+    else if (event.kind === 'configured') this.settings.apply(event, stored)
     else if (event.kind === 'expirations') this.#expirations.apply(event, stored)
     else this.#auxiliary.apply(event, stored)
   }
@@ -363,6 +372,8 @@ export class CounterMachine
       yield* checkpointInherited(stored)
       for (const counts of chunksOf(stored.counts.checkpointEntries(), CHECKPOINT_ENTRIES_MAX))
         yield countedEvent(namespace, counts, this.#timeline)
+      for (const [partition, ranges] of stored.countedRanges)
+        yield { kind: 'counted-ranges', namespace, partition, ...ranges }
       yield* this.#auxiliary.checkpoint(namespace, stored)
       yield* this.#expirations.checkpoint(namespace, stored)
       // The namespace may have been deleted and created again by another user in the meantime.

@@ -71,14 +71,39 @@ export class IncrementDigest implements SourceDigest {
   /** An upper bound on the UTF-8 size of the string keys in sketch updates. */
   #sketchTextBytes = 0
   #invalidCount = 0
+  readonly #origin: { readonly partition: number; readonly mirroredEnd: number }
+  /** The `RecordRange` of the records that were added. */
+  readonly #range: [number, number, number, number] = [
+    Number.POSITIVE_INFINITY,
+    0,
+    Number.POSITIVE_INFINITY,
+    -1,
+  ]
 
-  constructor(topic: string, machineOf: (key: string) => number, isPerRecord: boolean) {
+  constructor(
+    topic: string,
+    machineOf: (key: string) => number,
+    isPerRecord: boolean,
+    origin = { partition: 0, mirroredEnd: 0 },
+  ) {
+    this.#origin = origin
     this.#topic = topic
     this.#machineOf = machineOf
     this.#isPerRecord = isPerRecord
   }
 
   add(record: RecordCursor): boolean {
+    if (!this.#aggregate(record)) return false
+    const { offset, timestamp } = record
+    const range = this.#range
+    if (offset < range[0]) range[0] = offset
+    range[1] = offset + 1
+    if (timestamp < range[2]) range[2] = timestamp
+    if (timestamp > range[3]) range[3] = timestamp
+    return true
+  }
+
+  #aggregate(record: RecordCursor): boolean {
     this.#setTime(record.timestamp)
     let by: Int64 | null = tryParseSimpleAmount(record)
     let sketchUpdates: readonly SketchUpdate[] = NO_SKETCH_UPDATES
@@ -95,13 +120,13 @@ export class IncrementDigest implements SourceDigest {
     if (keyLength <= 0 || !isCounterName(bytes, start, start + keyLength)) return this.#skipInvalid()
     if (this.#isFull) return false
     const name = bytes.utf8Slice(start, start + keyLength)
-    this.#createEntry(name, by, sketchUpdates)
+    this.#createEntry(name, by, sketchUpdates, record)
     this.#storeKey(bytes, start, keyLength)
     if (!this.#isPerRecord) this.#slots[slot] = this.#entries.length
     return true
   }
 
-  #createEntry(name: string, by: Int64, sketchUpdates: readonly SketchUpdate[]): void {
+  #createEntry(name: string, by: Int64, sketchUpdates: readonly SketchUpdate[], record: RecordCursor): void {
     const lists = sketchUpdates.length === 0 ? NO_UPDATE_LISTS : [sketchUpdates]
     const entry = {
       name,
@@ -111,6 +136,7 @@ export class IncrementDigest implements SourceDigest {
       atS: this.#atS,
       otherSeconds: NO_OTHER_SECONDS,
       sketchUpdates: lists,
+      ...(this.#isPerRecord && { record: [record.offset, record.timestamp] as const }),
     }
     accumulate(entry, by)
     this.#countSketchUpdates(sketchUpdates)
@@ -192,7 +218,13 @@ export class IncrementDigest implements SourceDigest {
   partOf(partition: number): TopicIncrements {
     // Invalid records belong to no counter, so the first state machine reports them.
     const invalidCount = partition === 0 ? this.#invalidCount : 0
-    return { namespace: this.#topic, increments: this.#entriesByPartition.get(partition) ?? [], invalidCount }
+    const increments = this.#entriesByPartition.get(partition) ?? []
+    return {
+      namespace: this.#topic,
+      increments,
+      invalidCount,
+      origin: { ...this.#origin, range: this.#range },
+    }
   }
 }
 

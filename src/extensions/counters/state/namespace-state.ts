@@ -2,6 +2,7 @@ import type { Int64 } from '../../../base/int64.ts'
 import { type MemoryAccount, MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
 import type { SlidingHyperLogLog } from '../../../base/sketch/sliding-hyperloglog.ts'
 import { StateMap } from '../../../state-machine/state-map.ts'
+import type { CountedRanges } from './counted-ranges.ts'
 import type { CounterExpiration } from './expiration/counter-expiration.ts'
 import type { ChangeFeed } from './multi-cluster/change-feed.ts'
 import type { Contributions } from './multi-cluster/contributions.ts'
@@ -65,6 +66,8 @@ export class NamespaceState {
   inherited = NOTHING_INHERITED
   /** The expiration times of individual counters, set with Redis EXPIRE. */
   readonly expirations = new StateMap<string, CounterExpiration>()
+  /** The records of the namespace's topic that were counted, by partition. */
+  readonly countedRanges = new Map<number, CountedRanges>()
   /** The order in which the counters changed. Null until another cluster reads the namespace from this leader. */
   feed: ChangeFeed | null = null
   /** The namespace's settings, or null if it has none. */

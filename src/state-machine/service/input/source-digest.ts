@@ -25,10 +25,12 @@ export interface SourceDigest {
  * @param partitionOf Returns the service partition that owns a key.
  * @param isFineGrained True if a state machine rejected the aggregated digest at this offset and needs one
  * entry per record.
+ * @param mirroredEnd The offset below which a link has written the records. Default: 0.
  */
 export type DigestFactory = (
   topic: string,
   partitionOf: (key: string) => number,
   isFineGrained: boolean,
   source: PartitionId,
+  mirroredEnd?: number,
 ) => SourceDigest

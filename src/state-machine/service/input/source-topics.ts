@@ -9,6 +9,8 @@ import type { PartitionId, SourceRecord } from '../service-machine.ts'
 export interface SourceTopic {
   readonly topicId: Uuid
   readonly partitionCount: number
+  /** Whether the topic is a mirror whose records the service consumes. */
+  readonly isConsumedMirror?: boolean
   /** The user who configured the topic as an input of the built-in service. */
   readonly owner?: Owner | undefined
   /** Why the service has paused the topic. Absent or null if it has not. */
