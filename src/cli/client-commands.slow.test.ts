@@ -66,9 +66,9 @@ describe('bulk topic operations and config changes', () => {
       'would create topic many-b: 2 partitions, replication factor 1',
     ])
     expect(await cli('topic create many-a -p 2')).toMatchObject({ exitCode: 0 })
-    expect(jsonOf(await cli('topic create many-a many-b -p 3 --if-not-exists --json'))).toEqual([
+    expect(jsonOf(await cli('topic create many-a many-b -p 2 --if-not-exists --json'))).toEqual([
       { name: 'many-a', partition_count: 2, replication_factor: 1, created: false },
-      { name: 'many-b', partition_count: 3, replication_factor: 1, created: true },
+      { name: 'many-b', partition_count: 2, replication_factor: 1, created: true },
     ])
     expect(await cli('topic create many-a many-c')).toMatchObject({
       exitCode: 1,
@@ -79,7 +79,7 @@ describe('bulk topic operations and config changes', () => {
     })
     expect((await cli('topic add-partitions many-a many-b -n 1')).notes).toEqual([
       expect.stringContaining('increased topic many-a from 2 to 3 partitions'),
-      expect.stringContaining('increased topic many-b from 3 to 4 partitions'),
+      expect.stringContaining('increased topic many-b from 2 to 3 partitions'),
     ])
     expect(await cli('topic add-partitions many-a --to 9 -n 1')).toMatchObject({ exitCode: 2 })
   })

@@ -6,10 +6,10 @@ import type { AclOperation, ResourcePattern } from '../../security/acl/acl-bindi
 import { CliError, EXIT_NOT_FOUND, usageError } from '../common/cli-error.ts'
 import type { CommandContext, HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { fetchPages } from '../common/http/fetch-pages.ts'
+import { countOption, fetchPages } from '../common/http/fetch-pages.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
-import { collectStrings, parseCount } from '../common/option-parsers.ts'
+import { collectStrings } from '../common/option-parsers.ts'
 
 const WILDCARD = '*'
 
@@ -24,7 +24,7 @@ interface PermissionOptions extends ResourceOptions {
 
 /** Implements `acl list`: lists ACLs, optionally filtered by principal or resource. */
 async function aclList(
-  { io, output, http }: HttpContext,
+  { output, http }: HttpContext,
   principal: string | undefined,
   options: ResourceOptions & { readonly count: number },
 ): Promise<void> {
@@ -40,6 +40,7 @@ async function aclList(
     hasMore ||= result.hasMore
   }
   await output.list(rules, {
+    hasMore,
     empty: 'no ACLs',
     columns: [
       { title: 'PRINCIPAL', name: true, value: (rule) => rule.principal },
@@ -50,7 +51,6 @@ async function aclList(
       { title: 'HOST', value: (rule) => rule.host },
     ],
   })
-  if (hasMore) io.log(`showing the first ${options.count} ACLs; use --count to show more`)
 }
 
 /**
@@ -235,7 +235,7 @@ export function addAclCommands(program: CliCommand): void {
   const group = program.command('acl').description('manage access control lists (ACLs)')
   withResourceOptions(group.command('list [principal]').alias('ls'))
     .description('list ACLs, optionally only those of a principal or those that apply to a resource')
-    .option('--count <count>', 'maximum number of ACLs to show', parseCount, 1000)
+    .addOption(countOption('ACLs'))
     .httpAction(aclList)
     .examples('millrace acl list alice', 'millrace acl list --topic orders')
   withResourceOptions(group.command('check [user]'), '')

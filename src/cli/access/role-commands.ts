@@ -1,10 +1,9 @@
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { BrokerHttpClient } from '../common/http/broker-http-client.ts'
-import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
+import { countOption, fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
 import { describeListed } from '../common/names/describe-listed.ts'
-import { parseCount } from '../common/option-parsers.ts'
 
 /**
  * Lists up to `count` roles whose names start with `prefix`.
@@ -17,16 +16,16 @@ export function listRoles(http: BrokerHttpClient, count: number, prefix = '') {
 }
 
 /** Implements `role list`: lists roles and their members. */
-async function roleList({ io, output, http }: HttpContext, { prefix, count }: ListOptions): Promise<void> {
+async function roleList({ output, http }: HttpContext, { prefix, count }: ListOptions): Promise<void> {
   const { items, hasMore } = await listRoles(http, count, prefix)
   await output.list(items, {
+    hasMore,
     empty: 'no roles',
     columns: [
       { title: 'ROLE', name: true, value: (role) => role.name },
       { title: 'MEMBERS', value: (role) => role.members.join(', ') || null },
     ],
   })
-  if (hasMore) io.log(`showing the first ${count} roles; use --count to show more`)
 }
 
 /** Registers the `role` command and its subcommands. */
@@ -35,7 +34,7 @@ export function addRoleCommands(program: CliCommand): void {
   withHttpOption(group.command('list').alias('ls'))
     .description('list roles and their members')
     .option('--prefix <text>', 'show only roles whose names start with this prefix', '')
-    .option('--count <count>', 'maximum number of roles to show', parseCount, 100)
+    .addOption(countOption('roles'))
     .httpAction(roleList)
     .examples('millrace role list')
   withHttpOption(group.command('describe <role>'))

@@ -7,6 +7,7 @@ import {
   type ConfigResource,
   describeConfigs,
   formatResource,
+  overrideWarnings,
 } from '../../kafka-client/admin/config-admin.ts'
 import { CliError, EXIT_NOT_FOUND, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
@@ -75,14 +76,22 @@ export async function applyConfigChanges(
   const notSet = await findAlreadyUnset(session, resource, requested)
   const changes = new Map([...requested].filter(([name]) => !notSet.includes(name)))
   if (changes.size > 0) await alterConfigs(cluster, resource, changes, { validateOnly: dryRun })
+  const isForAll = resource.kind === 'broker' && resource.name === ''
+  const warnings = isForAll ? await overrideWarnings(cluster, [...requested.keys()]) : []
   if (json) {
     const configs = Object.fromEntries(changes)
-    return output.json({ ...resourceToJson(resource), configs, executed: !dryRun })
+    return output.json({
+      ...resourceToJson(resource),
+      configs,
+      executed: !dryRun,
+      ...(warnings.length > 0 && { warnings }),
+    })
   }
   const subject = formatResource(resource)
   const summary = Array.from(changes, ([name, change]) => formatChange(name, change)).join(', ')
   if (changes.size > 0) io.log(`${dryRun ? 'would change' : 'changed'} ${subject}: ${summary}`)
   if (notSet.length > 0) io.log(`not set on ${subject}: ${notSet.join(', ')}`)
+  for (const warning of warnings) io.log(`warning: ${warning}`)
 }
 
 /** Returns the configs that `changes` unsets although the resource does not override them. */

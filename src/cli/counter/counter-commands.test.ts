@@ -43,8 +43,16 @@ describe('millrace counter', () => {
     await cli('add many a b c')
     const page = await cli('list many --count 2')
     expect(page.lines).toHaveLength(3)
-    expect(page.notes).toEqual(['showing the first 2 results; increase --count to see more'])
+    expect(page.notes).toEqual(['the list stops after 2 results, and more may exist: raise --count'])
     expect((await cli('list many --count 3')).notes).toEqual([])
+  })
+
+  it('lists all counters by default, and reports a shorter list also in JSON', async () => {
+    await cli(`add month ${Array.from({ length: 150 }, (_, index) => `customer-${index}`).join(' ')}`)
+    const all = await cli('list month --json')
+    expect([jsonOf(all).length, all.notes]).toEqual([150, []])
+    const { notes } = await cli('list month --json --count 100')
+    expect(notes.map((line) => JSON.parse(line))).toMatchObject([{ truncated: true, count: 100 }])
   })
 
   it('lists namespaces if none is specified', async () => {

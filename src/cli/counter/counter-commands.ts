@@ -2,9 +2,9 @@ import type { Counter, CounterDetails } from '../../../sdk/javascript/src/genera
 import { CliError, usageError } from '../common/cli-error.ts'
 import type { CommandContext, HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
+import { countOption, fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
 import { withHttpOption, withLockOptions } from '../common/http/http-options.ts'
-import { parseCount, parseInt64Text } from '../common/option-parsers.ts'
+import { parseInt64Text } from '../common/option-parsers.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
 import { addCounterConfigureCommand, formatNamespaceSettings } from './configure-command.ts'
 import { checkCounterName, counterPath } from './counter-url-params.ts'
@@ -96,20 +96,18 @@ async function counterList(
   namespace: string | undefined,
   options: ListOptions,
 ): Promise<void> {
-  const { output } = context
-  const hasMore = await (namespace === undefined
+  await (namespace === undefined
     ? printNamespaces(context, options)
     : printNamespaceCounters(context, namespace, options))
-  if (hasMore) output.info(`showing the first ${options.count} results; increase --count to see more`)
 }
 
-/** Prints up to `count` counter namespaces, and returns whether more exist. */
-async function printNamespaces(context: HttpContext, { prefix, count }: ListOptions): Promise<boolean> {
+async function printNamespaces(context: HttpContext, { prefix, count }: ListOptions): Promise<void> {
   const { output, http } = context
   const { items, hasMore } = await fetchPages('namespaces', count, (page) =>
     http.GET('/v1/counters', { params: { query: { prefix, ...page } } }),
   )
   await output.list(items, {
+    hasMore,
     empty: 'no counters',
     columns: [
       { title: 'NAMESPACE', name: true, value: (entry) => entry.name },
@@ -117,27 +115,25 @@ async function printNamespaces(context: HttpContext, { prefix, count }: ListOpti
       { title: 'SETTINGS', value: (entry) => entry.settings && formatNamespaceSettings(entry.settings) },
     ],
   })
-  return hasMore
 }
 
-/** Prints up to `count` counters of a namespace, and returns whether more exist. */
 async function printNamespaceCounters(
   { output, http }: HttpContext,
   namespace: string,
   { prefix, count }: ListOptions,
-): Promise<boolean> {
+): Promise<void> {
   checkCounterName(namespace)
   const { items, hasMore } = await fetchPages('counters', count, (page) =>
     http.GET('/v1/counters/{namespace}', { params: { path: { namespace }, query: { prefix, ...page } } }),
   )
   await output.list(items, {
+    hasMore,
     empty: 'no counters',
     columns: [
       { title: 'NAME', name: true, value: (counter) => counter.name },
       { title: 'VALUE', numeric: true, value: (counter) => counter.value },
     ],
   })
-  return hasMore
 }
 
 /** Registers `counter list`. `createCommand` creates a subcommand with the group's common options. */
@@ -146,7 +142,7 @@ function addCounterListCommand(createCommand: (usage: string) => CliCommand): vo
     .alias('ls')
     .description('list the counters in a namespace, or list all namespaces')
     .option('--prefix <prefix>', 'list only names that start with this prefix', '')
-    .option('--count <count>', 'maximum number of results', parseCount, 100)
+    .addOption(countOption('results'))
     .httpAction(counterList)
     .examples('millrace counter list', 'millrace counter list web --prefix blog/')
 }

@@ -42,7 +42,7 @@ it('millrace delayed lists, counts and cancels pending records', async () => {
     '0-0                  0       0  2099-12-24T18:00:00.000Z',
     '0-1                  0       1  2099-12-24T18:00:00.000Z',
   ])
-  expect(page.notes).toEqual(['showing 2 of 3 pending records in the delay topic; use --count to show more'])
+  expect(page.notes).toEqual(['the list stops after 2 results, and more may exist: raise --count'])
   expect(jsonOf(await cli('cancel delay.orders 0-0 0-2 --json'))).toEqual([
     { schedule_id: '0-0' },
     { schedule_id: '0-2' },

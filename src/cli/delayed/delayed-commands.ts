@@ -1,8 +1,7 @@
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { fetchPages } from '../common/http/fetch-pages.ts'
+import { countOption, fetchPages } from '../common/http/fetch-pages.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
-import { parseCount } from '../common/option-parsers.ts'
 
 /** Implements `delayed list`: lists the records in a delay topic that are waiting for their delivery time. */
 async function delayedList(context: HttpContext, topic: string, { count }: { count: number }): Promise<void> {
@@ -11,6 +10,7 @@ async function delayedList(context: HttpContext, topic: string, { count }: { cou
     http.GET('/v1/delayed/{topic}', { params: { path: { topic }, query } }),
   )
   await output.list(items, {
+    hasMore,
     empty: `no pending records in ${topic}: no delayed record is waiting for delivery`,
     columns: [
       { title: 'SCHEDULE-ID', name: true, value: (record) => record.schedule_id },
@@ -19,10 +19,8 @@ async function delayedList(context: HttpContext, topic: string, { count }: { cou
       { title: 'SCHEDULED-FOR', value: (record) => record.scheduled_for },
     ],
   })
-  const { waiting, blocked_reason: reason } = lastPage!
+  const { blocked_reason: reason } = lastPage!
   if (reason !== undefined) io.log(`delivery from ${topic} is paused: ${reason}`)
-  if (hasMore)
-    io.log(`showing ${count} of ${waiting} pending records in the delay topic; use --count to show more`)
 }
 
 /** Implements `delayed count`: prints the number of pending records in each delay topic. */
@@ -54,7 +52,7 @@ export function addDelayedCommands(program: CliCommand): void {
   command('list <topic>')
     .alias('ls')
     .description('list the delayed records that are still waiting in a delay topic')
-    .option('--count <count>', 'maximum number of records to list', parseCount, 100)
+    .addOption(countOption('records'))
     .httpAction(delayedList)
     .examples('millrace delayed list delay.orders')
   command('count <topic...>')

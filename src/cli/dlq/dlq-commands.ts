@@ -56,7 +56,7 @@ async function dlqList({ output, cluster }: CliSession): Promise<void> {
 async function dlqDescribe(session: CliSession, topic: string, { count }: ShowOptions): Promise<void> {
   const { output, cluster } = session
   const scan = unlimitedScanner(cluster)
-  const { records, unavailable, skipped } = await scan({
+  const { records, unavailable, skipped, remainingCount } = await scan({
     topic,
     direction: 'backward',
     recordsMax: count,
@@ -72,6 +72,7 @@ async function dlqDescribe(session: CliSession, topic: string, { count }: ShowOp
       session.io.log(`cannot show the original record of ${letter.partition}/${letter.offset}: ${original}`)
   }
   await output.list(letters, {
+    hasMore: remainingCount > 0,
     empty: `no records in ${topic}`,
     toJson: (record) => ({
       ...recordToJson(record, false),

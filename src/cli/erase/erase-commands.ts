@@ -6,12 +6,12 @@ import { ERASURE_KEYS_MAX } from '../../model/broker/erasure.ts'
 import { CliError, usageError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { fetchPages } from '../common/http/fetch-pages.ts'
+import { countOption, fetchPages } from '../common/http/fetch-pages.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
 import { readInputFile } from '../common/io/read-file.ts'
 import { splitLines } from '../common/io/split-lines.ts'
-import { collectStrings, parseCount } from '../common/option-parsers.ts'
+import { collectStrings } from '../common/option-parsers.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
 
 const POLL_INTERVAL_MS = 500
@@ -181,6 +181,7 @@ async function listErasures({ output, http }: HttpContext, { count }: { readonly
     http.GET('/v1/erasures', { params: { query } }),
   )
   await output.list(items, {
+    hasMore,
     empty: 'no erasure requests',
     columns: [
       { title: 'ID', value: ({ id }) => id },
@@ -191,7 +192,6 @@ async function listErasures({ output, http }: HttpContext, { count }: { readonly
       { title: 'TOPICS', numeric: true, value: ({ topic_count }) => topic_count },
     ],
   })
-  if (hasMore) output.info('there are older requests: raise --count')
 }
 
 /** Registers the `erase` command and its subcommands. */
@@ -239,7 +239,7 @@ export function addEraseCommands(program: CliCommand): void {
     .examples('millrace erase describe 5d1c0a7be2f94c36a81b07de')
   withHttpOption(command.command('list'))
     .description('list erasure requests, newest first')
-    .option('--count <n>', 'the most requests to list', parseCount, 100)
+    .addOption(countOption('requests'))
     .httpAction(listErasures)
     .examples('millrace erase list')
 }

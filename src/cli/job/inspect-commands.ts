@@ -47,7 +47,7 @@ export async function jobList(
         { title: 'ERROR', value: (job) => job.error && shorten(job.error) },
       ],
     })
-  if (hasMore) io.log(`showing the newest ${formatCount(options.count, 'job')}; more jobs may match`)
+  if (hasMore) output.truncated(options.count)
 }
 
 /** Implements `job describe`. */

@@ -3,7 +3,7 @@ import type { JobRateLimit, Queue, QueueSettings } from '../../../sdk/javascript
 import { JOB_STATES } from '../../extensions/jobs/state/job-commands.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
+import { countOption, fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
 import { withHttpOption, withLockOptions } from '../common/http/http-options.ts'
 import {
   type DefinitionOptions,
@@ -54,11 +54,12 @@ async function queueSet({ output, http }: HttpContext, queue: string, options: S
   await output.status(data, `${response.status === 201 ? 'created' : 'updated'} queue ${queue}`)
 }
 
-async function queueList({ io, output, http }: HttpContext, { prefix, count }: ListOptions): Promise<void> {
+async function queueList({ output, http }: HttpContext, { prefix, count }: ListOptions): Promise<void> {
   const { items, hasMore } = await fetchPages('queues', count, (page) =>
     http.GET('/v1/queues', { params: { query: { prefix, ...page } } }),
   )
   await output.list(items, {
+    hasMore,
     empty: 'no queues',
     columns: [
       { title: 'NAME', name: true, value: (queue) => queue.name },
@@ -77,7 +78,6 @@ async function queueList({ io, output, http }: HttpContext, { prefix, count }: L
       { title: 'STATUS', name: true, value: statusOf },
     ],
   })
-  if (hasMore) io.log(`showing the first ${count} queues; use --count to show more`)
 }
 
 function statusOf({ status }: Queue): string {
@@ -180,7 +180,7 @@ export function addQueueCommands(program: CliCommand): void {
     .alias('ls')
     .description('list job queues with their job counts, workers and status')
     .option('--prefix <text>', 'list only queues whose name starts with this prefix', '')
-    .option('--count <count>', 'maximum number of queues to list', parseCount, 100)
+    .addOption(countOption('queues'))
     .httpAction(queueList)
     .details(
       'The status is the first that applies: paused, stalled (jobs wait, but none starts), failing (jobs failed in the last hour) or ok.',

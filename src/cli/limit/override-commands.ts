@@ -1,7 +1,7 @@
 import type { LimitOverride, LimitOverrideDefinition } from '../../../sdk/javascript/src/generated/paths.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
+import { countOption, fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
 import {
   type DefinitionOptions,
   saveDefinition,
@@ -59,6 +59,7 @@ async function overrideList(
     data: await client.listOverrides(name, { prefix, ...page }),
   }))
   await output.list(items, {
+    hasMore,
     empty: 'no overrides',
     columns: [
       { title: 'KEY', name: true, value: (override) => override.key },
@@ -67,7 +68,6 @@ async function overrideList(
       { title: 'EXPIRES', value: expiryOf },
     ],
   })
-  if (hasMore) output.info(`showing the first ${count} overrides; use --count to show more`)
 }
 
 async function overrideDelete(
@@ -113,7 +113,7 @@ export function addLimitOverrideCommands(
     .alias('ls')
     .description('list the keys of a rate limit that have their own limit')
     .option('--prefix <text>', 'list only keys that start with this prefix', '')
-    .option('--count <count>', 'maximum number of overrides to list', parseCount, 100)
+    .addOption(countOption('overrides'))
     .httpAction(overrideList)
     .examples('millrace limit override list api')
   withOptions(group.command('describe <name> <key>'))

@@ -38,7 +38,7 @@ describe('millrace lock', () => {
     for (const name of ['m1', 'm2', 'm3']) await cli(`acquire ${name}`)
     const page = await cli('list --prefix m --count 2')
     expect(page.lines).toHaveLength(3)
-    expect(page.notes).toEqual(['showing the first 2 locks; use --count to show more'])
+    expect(page.notes).toEqual(['the list stops after 2 results, and more may exist: raise --count'])
   })
 
   it('watches a lock until it is interrupted', async () => {

@@ -2,7 +2,7 @@ import type { Lock } from '../../../sdk/javascript/src/generated/paths.ts'
 import { LockClaim } from '../../../sdk/javascript/src/services/lock-claim.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
+import { countOption, fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
 import type { Output } from '../common/io/output.ts'
 import { parseCount, parseDurationMs } from '../common/option-parsers.ts'
@@ -48,7 +48,7 @@ async function lockList(context: HttpContext, { prefix, count }: ListOptions): P
   if (json) for (const lock of locks) await output.json(lock)
   else if (locks.length === 0) io.log('no locks are held')
   else await io.out(formatHolders(output, locks))
-  if (hasMore) io.log(`showing the first ${count} locks; use --count to show more`)
+  if (hasMore) output.truncated(count)
 }
 
 function formatHolders(output: Output, locks: readonly Lock[]): string {
@@ -117,7 +117,7 @@ export function addLockCommands(program: CliCommand): void {
     .alias('ls')
     .description('list the locks that are currently held')
     .option('--prefix <text>', 'list only locks whose name starts with this prefix', '')
-    .option('--count <count>', 'maximum number of locks to list', parseCount, 100)
+    .addOption(countOption('locks'))
     .httpAction(lockList)
     .examples('millrace lock list')
   command('watch <name>')

@@ -3,10 +3,9 @@ import { sleep } from '../../base/timing.ts'
 import { CONTACT_TIMEOUT_MS } from '../../model/broker/outboxes.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
+import { countOption, fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
 import { type Column, formatFields } from '../common/io/output.ts'
-import { parseCount } from '../common/option-parsers.ts'
 import { formatDuration } from '../common/time-arguments.ts'
 
 const UNKNOWN = 'unknown'
@@ -31,15 +30,15 @@ export const OUTBOX_COLUMNS: readonly Column<OutboxStatus>[] = [
   },
 ]
 
-async function outboxList({ io, output, http }: HttpContext, { prefix, count }: ListOptions): Promise<void> {
+async function outboxList({ output, http }: HttpContext, { prefix, count }: ListOptions): Promise<void> {
   const { items, hasMore } = await fetchPages('outboxes', count, (page) =>
     http.GET('/v1/outboxes', { params: { query: { prefix, ...page } } }),
   )
   await output.list(items, {
+    hasMore,
     empty: 'no outboxes; an outbox appears when its relay first connects',
     columns: OUTBOX_COLUMNS,
   })
-  if (hasMore) io.log(`showing the first ${count} outboxes; use --count to show more`)
 }
 
 async function outboxDescribe({ output, http }: HttpContext, outbox: string): Promise<void> {
@@ -80,7 +79,7 @@ export function addOutboxStatusCommands(group: CliCommand): void {
     .alias('ls')
     .description('list outboxes, with their last contact and oldest row')
     .option('--prefix <text>', 'list only outboxes whose ID starts with this prefix', '')
-    .option('--count <count>', 'maximum number of outboxes to list', parseCount, 100)
+    .addOption(countOption('outboxes'))
     .httpAction(outboxList)
     .details(
       'An outbox is active, stopped if its relay reports a problem, or silent if no relay is in contact.',

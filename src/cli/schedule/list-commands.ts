@@ -2,7 +2,7 @@ import type { Run } from '../../../sdk/javascript/src/generated/paths.ts'
 import { RUN_STATES } from '../../extensions/scheduler/state/runs/run-store.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
+import { countOption, fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
 import { formatFields } from '../common/io/output.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { formatNextRun } from './time-format.ts'
@@ -11,11 +11,12 @@ const ZONE_PREFIX = /^\s*(?:CRON_)?TZ=(\S+)/
 
 /** Implements `schedule list`: lists cron schedules by name. */
 async function scheduleList(context: HttpContext, { prefix, count }: ListOptions): Promise<void> {
-  const { io, output, http } = context
+  const { output, http } = context
   const { items, hasMore } = await fetchPages('schedules', count, (page) =>
     http.GET('/v1/schedules', { params: { query: { prefix, ...page } } }),
   )
   await output.list(items, {
+    hasMore,
     empty: 'no schedules',
     columns: [
       { title: 'NAME', name: true, value: (schedule) => schedule.id },
@@ -30,7 +31,6 @@ async function scheduleList(context: HttpContext, { prefix, count }: ListOptions
       { title: 'NEXT', value: formatNextRun },
     ],
   })
-  if (hasMore) io.log(`showing the first ${count} schedules; use --count to show more`)
 }
 
 /** Implements `schedule describe`: prints the definition and state of schedules. */
@@ -57,10 +57,11 @@ async function scheduleRuns(
   schedule: string | undefined,
   { count, state }: { count: number; state?: Run['state'] },
 ): Promise<void> {
-  const { items } = await fetchPages('runs', count, (page) =>
+  const { items, hasMore } = await fetchPages('runs', count, (page) =>
     http.GET('/v1/runs', { params: { query: { schedule: schedule ?? '', state, ...page } } }),
   )
   await output.list(items, {
+    hasMore,
     empty: 'no schedule runs',
     columns: [
       { title: 'SCHEDULE', name: true, value: (run) => run.schedule_id },
@@ -83,7 +84,7 @@ export function addScheduleListCommands(createCommand: (usage: string) => CliCom
     .alias('ls')
     .description('list schedules')
     .option('--prefix <text>', 'list only schedules whose name starts with this prefix', '')
-    .option('--count <count>', 'maximum number of schedules to list', parseCount, 100)
+    .addOption(countOption('schedules'))
     .httpAction(scheduleList)
     .examples('millrace schedule list')
   createCommand('describe <name...>')
@@ -98,7 +99,7 @@ export function addScheduleListCommands(createCommand: (usage: string) => CliCom
     .examples('millrace schedule next report --count 3')
   createCommand('runs [name]')
     .description('list the recent and unfinished runs of one schedule or of all schedules')
-    .option('--count <count>', 'maximum number of schedule runs to list', parseCount, 100)
+    .addOption(countOption('schedule runs'))
     .choiceOption('--state <state>', 'list only schedule runs in this state', RUN_STATES)
     .httpAction(scheduleRuns)
     .examples('millrace schedule runs report')

@@ -1,3 +1,4 @@
+import { differingConfigs } from '../../kafka-client/admin/config-admin.ts'
 import { type LogSize, PartitionReader, totalSize } from '../../kafka-client/admin/partition-reader.ts'
 import {
   createTopic,
@@ -8,9 +9,10 @@ import {
   type TopicDescription,
 } from '../../kafka-client/admin/topic-admin.ts'
 import type { TopicSpecification } from '../../kafka-client/admin/topic-specification.ts'
-import { isKafkaError } from '../../kafka-client/client-error.ts'
+import { isKafkaError, KafkaError } from '../../kafka-client/client-error.ts'
 import { partitionKey } from '../../kafka-client/topic-partition.ts'
 import { delayTopicOf } from '../../model/formats/delay-headers.ts'
+import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
@@ -46,7 +48,7 @@ async function topicCreate(
       return
     }
     const partitionCount = await createAndReport(session, spec, options).catch((error) => {
-      if (isKafkaError(error, 'TOPIC_ALREADY_EXISTS'))
+      if (!options.ifNotExists && isKafkaError(error, 'TOPIC_ALREADY_EXISTS'))
         io.log(
           `pass --if-not-exists to keep the existing topic ${name} and create only ${delayTopicOf(name)}, the topic that holds its delayed records`,
         )
@@ -120,12 +122,32 @@ async function createAndReport(
     if (ifNotExists !== true || !isKafkaError(error, 'TOPIC_ALREADY_EXISTS')) throw error
     const { partitions } = await findTopic(cluster, name)
     const replicationFactor = partitions[0]?.replicas.length ?? 0
+    await requireAsSpecified(cluster, specification, { partitions: partitions.length, replicationFactor })
     await output.status(
       { name, partition_count: partitions.length, replication_factor: replicationFactor, created: false },
       `topic ${name} already exists${formatLayout(partitions.length, replicationFactor)}`,
     )
     return partitions.length
   }
+}
+
+/** @throws KafkaError if an existing topic differs in a setting that the specification names */
+async function requireAsSpecified(
+  cluster: CliSession['cluster'],
+  specification: TopicSpecification,
+  layout: { readonly partitions: number; readonly replicationFactor: number },
+): Promise<void> {
+  const { name, configs = {} } = specification
+  const labels = { partitions: 'the partition count', replicationFactor: 'the replication factor' } as const
+  const differences = (['partitions', 'replicationFactor'] as const)
+    .filter((field) => (specification[field] ?? -1) > 0 && specification[field] !== layout[field])
+    .map((field) => `${labels[field]} is ${layout[field]} instead of ${specification[field]}`)
+  for (const { name: config, value } of await differingConfigs(cluster, { kind: 'topic', name }, configs))
+    differences.push(`${config} is ${value || 'not set'} instead of ${configs[config]}`)
+  if (differences.length > 0)
+    throw new KafkaError(ERROR_CODES.TOPIC_ALREADY_EXISTS, `create topic ${name}`, {
+      hint: `${differences.join(', and ')}: change the topic (see 'millrace topic --help'), or the options`,
+    })
 }
 
 function formatLayout(partitions: number, replicationFactor: number): string {
@@ -348,7 +370,10 @@ function addTopicCreateCommand(topic: CliCommand): void {
       '--delay',
       'also create the delay topic delay.NAME, which delivers its records to NAME when they are due',
     )
-    .option('--if-not-exists', 'succeed without changes if the topic already exists')
+    .option(
+      '--if-not-exists',
+      'succeed without changes if the topic already exists, unless it differs from the options',
+    )
     .option('-d, --dry-run', 'validate the request without creating topics')
     .kafkaAction(topicCreate)
     .details(

@@ -4,7 +4,7 @@ import { ATTEMPT_STATES } from '../../extensions/webhooks/worker/attempt-record.
 import { usageError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
+import { countOption, fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
 import { formatFields } from '../common/io/output.ts'
 import { escapeControlChars } from '../common/io/table.ts'
 import { parseCount } from '../common/option-parsers.ts'
@@ -13,13 +13,14 @@ import { parseTimeOption } from './webhook-api.ts'
 
 /** Implements `webhook list`: lists webhooks by name, with their delivery status. */
 async function webhookList(
-  { io, output, http }: HttpContext,
+  { output, http }: HttpContext,
   { prefix, count, tenant }: ListOptions & { readonly tenant?: string },
 ): Promise<void> {
   const { items, hasMore } = await fetchPages('webhooks', count, (page) =>
     http.GET('/v1/webhooks', { params: { query: { prefix, tenant, ...page } } }),
   )
   await output.list(items, {
+    hasMore,
     empty: 'no webhooks found',
     columns: [
       { title: 'NAME', name: true, value: (webhook) => webhook.id },
@@ -36,7 +37,6 @@ async function webhookList(
       { title: 'FAILED', numeric: true, value: (webhook) => webhook.state.failed },
     ],
   })
-  if (hasMore) io.log(`showing the first ${count} webhooks; raise --count to see more`)
 }
 
 function formatStatus({ state }: Webhook): string {
@@ -134,8 +134,7 @@ async function webhookAttempts(
         ],
       },
     )
-  if (hasMore && message !== undefined)
-    io.log(`showing the newest ${count} attempts; raise --count to search for older ones`)
+  if (hasMore) output.truncated(count)
 }
 
 async function printRequest(
@@ -184,7 +183,7 @@ export function addWebhookListCommands(createCommand: (usage: string) => CliComm
     .description('list webhooks')
     .option('--prefix <text>', 'list only webhooks whose name starts with this prefix', '')
     .option('--tenant <name>', 'list only the webhooks of this tenant')
-    .option('--count <count>', 'maximum number of webhooks to list', parseCount, 100)
+    .addOption(countOption('webhooks'))
     .httpAction(webhookList)
     .details(
       'The DELIVERED and FAILED counts restart from zero when the broker that delivers the webhook changes or restarts.',

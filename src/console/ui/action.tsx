@@ -50,7 +50,7 @@ interface ActionProps<Values, Result> {
   readonly submit: (values: Values, header: IdempotencyHeader, sendEach: SendEach) => Promise<Result>
   /** The confirmation, such as "Topic created". */
   readonly success: string
-  /** Replaces the form after the change, for example to show a new secret. Default: the dialog closes. */
+  /** Replaces the form after the change, for example to show a new secret. If that is undefined, the dialog closes. */
   readonly result?: (result: Result, values: Values) => ComponentChildren
   /** Runs when the dialog closes after the change, for example to navigate. */
   readonly onDone?: (values: Values, result: Result) => void
@@ -111,9 +111,10 @@ function ActionForm<Values extends object, Result>(props: ActionProps<Values, Re
       const result = (await sendWhole([values], (_, header) => props.submit(values, header, sendEach)))[0]!
       if (identity.value.user !== user) return
       showToast(props.success)
-      if (props.result !== undefined) {
+      const outcome = props.result?.(result, values)
+      if (outcome !== undefined) {
         // The result can be a secret that is returned only once, so it opens even if the user has closed the form.
-        const content = <Outcome onDone={() => finish(result)}>{props.result(result, values)}</Outcome>
+        const content = <Outcome onDone={() => finish(result)}>{outcome}</Outcome>
         openDialog({ title: props.title ?? props.label, isWide: props.isWide, content })
       } else if (form.current?.isConnected) finish(result)
     } catch (error) {

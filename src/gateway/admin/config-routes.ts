@@ -16,6 +16,7 @@ import {
   type ConfigKind,
   type ConfigResource,
   explainConfigs,
+  overrideWarnings,
 } from '../../kafka-client/admin/config-admin.ts'
 import type { Cluster } from '../../kafka-client/cluster.ts'
 import { httpProblemError } from '../http/problem.ts'
@@ -74,7 +75,14 @@ const CHANGES = exactObject('ConfigChanges', {
 
 const CHANGED = object('ConfigsChanged', {
   description: 'The changes were applied.',
-  properties: { changed: arrayOf(CONFIG_NAME, 'The names of the configs that were set or reset.') },
+  properties: {
+    changed: arrayOf(CONFIG_NAME, 'The names of the configs that were set or reset.'),
+    warnings: arrayOf(
+      { type: 'string' },
+      'For the broker `all`, the brokers that keep an override of a changed config. Omitted if there are none.',
+    ),
+  },
+  required: ['changed'],
 })
 
 const parameters = { type: 'topic', name: 'orders' }
@@ -140,7 +148,9 @@ export const CONFIG_ROUTES = {
         changes.set(config, null)
       }
       await alterConfigs(cluster, await resourceOf(cluster, type, name), changes)
-      return jsonResponse(200, { changed: [...changes.keys()] })
+      const changed = [...changes.keys()]
+      const warnings = type === 'broker' && name === 'all' ? await overrideWarnings(cluster, changed) : []
+      return jsonResponse(200, { changed, ...(warnings.length > 0 && { warnings }) })
     },
   }),
 }

@@ -1,6 +1,7 @@
+import { withTimeout } from '../../base/timing.ts'
 import { type ApiError, ERROR_CODES } from '../../protocol/error-codes.ts'
 import type { DescribeConfigsResponseResultConfig } from '../../protocol/generated/index.ts'
-import { missingEntryError, throwOnError } from '../client-error.ts'
+import { ignoreClientError, missingEntryError, throwOnError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
 
 /** The kinds of resources that have a configuration. */
@@ -37,6 +38,7 @@ export type ConfigChange = string | null | { readonly append: string } | { reado
 export type ConfigChanges = ReadonlyMap<string, ConfigChange>
 
 const RESOURCE_TYPE = { topic: 2, broker: 4, group: 32 } as const satisfies Record<ConfigKind, number>
+const OVERRIDES_TIMEOUT_MS = 3_000
 const OPERATION_SET = 0
 const OPERATION_DELETE = 1
 const OPERATION_APPEND = 2
@@ -78,6 +80,42 @@ export async function fetchConfigs(
 ) {
   const configs = await requestConfigs(cluster, resource, names, false)
   return configs.map((config) => toConfigEntry(resource, config))
+}
+
+/** Resolves to those of the `wanted` configs whose effective value differs, each with that value. */
+export async function differingConfigs(
+  cluster: Cluster,
+  resource: ConfigResource,
+  wanted: Readonly<Record<string, string>>,
+): Promise<{ readonly name: string; readonly value: string | null }[]> {
+  const names = Object.keys(wanted)
+  const entries = names.length === 0 ? [] : await fetchConfigs(cluster, resource, names)
+  // Brokers ignore the case of a boolean, and the spaces and order in a list.
+  const normalize = (text: string) =>
+    text
+      .split(',')
+      .map((item) => item.trim().replace(/^(true|false)$/i, (word) => word.toLowerCase()))
+      .sort()
+      .join()
+  return names
+    .map((name) => ({ name, value: entries.find((entry) => entry.name === name)?.value ?? null }))
+    .filter(({ name, value }) => normalize(value ?? '') !== normalize(wanted[name]!))
+}
+
+/** Resolves to a warning for each broker whose own override hides one of these cluster-wide configs, or that cannot tell. */
+export async function overrideWarnings(cluster: Cluster, names: readonly string[]): Promise<string[]> {
+  const check = async (id: number) => {
+    const reading = fetchConfigs(cluster, { kind: 'broker', name: `${id}` }, names).catch(ignoreClientError)
+    const entries = await withTimeout(cluster.environment, OVERRIDES_TIMEOUT_MS, reading, undefined)
+    if (!entries) return `broker ${id} could not be checked for overrides, which take precedence`
+    return entries
+      .filter(({ own }) => own)
+      .map(
+        ({ name, value }) =>
+          `broker ${id} keeps its override ${name}=${value ?? '(hidden)'}: to remove it, run 'millrace config unset broker ${id} ${name}'`,
+      )
+  }
+  return names.length === 0 ? [] : (await Promise.all(cluster.nodeIds.map(check))).flat()
 }
 
 /** Returns all configs of a resource, each with its type, its documentation and the value that it inherits. */

@@ -4,12 +4,19 @@ import {
   defaultCreateTopicsRequestTopic,
   defaultDeleteTopicsRequestTopic,
 } from '../../protocol/generated/topics.ts'
-import { isKafkaError, KafkaError, missingEntryError, throwOnError } from '../client-error.ts'
+import {
+  InvalidOperationError,
+  ignoreClientError,
+  isKafkaError,
+  KafkaError,
+  missingEntryError,
+  throwOnError,
+} from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
 import { resolveOffsetRanges } from '../consume/offset-lookup.ts'
 import { type TopicMetadata, toTopicMetadata } from '../topic-metadata.ts'
 import { partitionKey } from '../topic-partition.ts'
-import { fetchConfigs } from './config-admin.ts'
+import { differingConfigs, fetchConfigs } from './config-admin.ts'
 import { sendAtMostOnce } from './send-at-most-once.ts'
 import type { TopicSpecification } from './topic-specification.ts'
 
@@ -154,11 +161,28 @@ export async function findOrAutoCreateTopic(cluster: Cluster, name: string): Pro
   return metadata
 }
 
-/** Creates a topic unless it exists. */
-export async function ensureTopic(cluster: Cluster, topic: TopicSpecification): Promise<void> {
+/**
+ * Creates a topic unless it exists.
+ * @param required The configs without which an existing topic does not work. They are checked if the user may read them.
+ * @throws InvalidOperationError if one of them differs
+ */
+export async function ensureTopic(
+  cluster: Cluster,
+  topic: TopicSpecification,
+  required: Readonly<Record<string, string>> = {},
+): Promise<void> {
   try {
-    await createTopic(cluster, topic)
+    await createTopic(cluster, { ...topic, configs: { ...topic.configs, ...required } })
   } catch (error) {
     if (!isKafkaError(error, 'TOPIC_ALREADY_EXISTS')) throw error
+    const { name } = topic
+    const differing = await differingConfigs(cluster, { kind: 'topic', name }, required).catch(
+      ignoreClientError,
+    )
+    const pairs = differing?.map((config) => `${config.name}=${required[config.name]}`).join(' ')
+    if (pairs)
+      throw new InvalidOperationError(
+        `topic ${name} exists without ${pairs}: run 'millrace config set topic ${name} ${pairs}'`,
+      )
   }
 }

@@ -170,11 +170,11 @@ async function createFailureSink(
   const delayTopic = `${retryTopic}.delay`
   await ensureTopic(cluster, { name: retryTopic, partitions, configs: LARGE_RECORD_CONFIGS })
   if (order !== 'key')
-    await ensureTopic(cluster, {
-      name: delayTopic,
-      partitions,
-      configs: { ...LARGE_RECORD_CONFIGS, 'delayed.target': retryTopic },
-    })
+    await ensureTopic(
+      cluster,
+      { name: delayTopic, partitions, configs: LARGE_RECORD_CONFIGS },
+      { 'delayed.target': retryTopic },
+    )
   // Retain dead letters forever, because they may not be inspected within the default retention of one week.
   await ensureTopic(cluster, {
     name: deadLetterTopic,

@@ -10,9 +10,10 @@ import type { RecordPredicate } from './record-filter.ts'
 
 /**
  * The syntax of a scan cursor: one offset per partition, separated by dots, and empty for a partition that
- * was not scanned. A cursor lies between records, so it is valid in both directions.
+ * was not scanned. A partition that had no leader can instead have `t` and the timestamp at which the scan
+ * started. A cursor lies between records, so it is valid in both directions.
  */
-export const SCAN_CURSOR_PATTERN = '^\\d{0,15}(?:\\.\\d{0,15})*$'
+export const SCAN_CURSOR_PATTERN = '^t?\\d{0,16}(?:\\.t?\\d{0,16})*$'
 
 /** Selects the records of one page of `scanRecords`, and limits the work. */
 export interface ScanOptions {
@@ -176,12 +177,20 @@ async function resolveRanges(cluster: Cluster, { topic, partition, direction, fr
   const led = selected
     .filter(({ leaderId }) => online.has(leaderId))
     .map(({ index }) => ({ topic, partition: index }))
-  const queries = typeof from === 'object' ? led.map((entry) => ({ ...entry, start: from })) : []
-  const resolved = await resolveOffsets(cluster, queries, READ_COMMITTED)
-  const [starts, ends] = await resolveOffsetRanges(cluster, led, READ_COMMITTED)
   const given = typeof from === 'string' ? from.split('.') : null
   // All records of a partition that was added later are newer than the cursor.
   const cursor = partitions.map(({ index }) => (given === null ? '' : (given[index] ?? '0')))
+  // A later page must start a partition that has no leader now at the same position.
+  if (given === null) for (const { index } of selected) cursor[index] = cursorEntryOf(from, direction)
+  const queries = led.flatMap((entry) => {
+    const stored = cursor[entry.partition]!
+    const atTime =
+      stored.startsWith('t') && ({ kind: 'timestamp', timestampMs: Number(stored.slice(1)) } as const)
+    const start = typeof from === 'object' ? from : atTime
+    return start ? { ...entry, start } : []
+  })
+  const resolved = await resolveOffsets(cluster, queries, READ_COMMITTED)
+  const [starts, ends] = await resolveOffsetRanges(cluster, led, READ_COMMITTED)
   const ranges = led.map((entry) => {
     const key = partitionKey(topic, entry.partition)
     const start = starts.get(key)!
@@ -195,6 +204,11 @@ async function resolveRanges(cluster: Cluster, { topic, partition, direction, fr
     cursor,
     unavailable: selected.filter(({ leaderId }) => !online.has(leaderId)).map(({ index }) => index),
   }
+}
+
+function cursorEntryOf(from: ScanOptions['from'], direction: ScanOptions['direction']): string {
+  if (typeof from !== 'object') return direction === 'forward' ? '0' : ''
+  return from.kind === 'timestamp' ? `t${from.timestampMs}` : from.kind === 'offset' ? `${from.offset}` : ''
 }
 
 /**

@@ -58,7 +58,7 @@ const EVENT_KINDS = {
     `rule deleted override override-deleted usage partitioning adopted`,
   ),
   counters: all<CounterEvent['kind']>()(
-    `counted deleted window-sums window-increments windows-dropped clock-rewound touched expirations
+    `counted counted-ranges deleted window-sums window-increments windows-dropped clock-rewound touched expirations
       configured owned parts own-part epoch inherited inherited-dropped
       distinct-window seen elements-merged sketch-set sketch-updated sketches-cleared`,
   ),

@@ -226,6 +226,21 @@ describe('record search', () => {
     await expect
       .poll(() => search('t', '', three), WAIT)
       .toMatchObject({ records: [{}, {}], unavailable_partitions: [expect.any(Number)] })
+    const { next, unavailable_partitions } = await search('t', 'timestamp=1700000000000', three)
+    expect(next.split('.')[unavailable_partitions[0]!]).toBe('t1700000000000')
+    const fromOffset = await search('t', 'offset=7', three)
+    expect(fromOffset.next.split('.')[unavailable_partitions[0]!]).toBe('7')
+  })
+
+  it('continues a partition that had no leader at the time at which the search started', async () => {
+    await cli('topic create returned')
+    const nowMs = Date.now()
+    await write(
+      'returned',
+      [3, 2, 1].map((age) => ({ value: `${age}`, timestamp: nowMs - age })),
+    )
+    const { records } = await search('returned', `direction=forward&cursor=t${nowMs - 2}`)
+    expect(records.map(({ value }) => value)).toEqual(['2', '1'])
   })
 })
 

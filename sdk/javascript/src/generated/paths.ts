@@ -671,6 +671,8 @@ export type ConfigChanges = {
 export type ConfigsChanged = {
   /** The names of the configs that were set or reset. */
   "changed": (string)[]
+  /** For the broker `all`, the brokers that keep an override of a changed config. Omitted if there are none. */
+  "warnings"?: (string)[]
 }
 
 /** A consumer group. */
@@ -2131,7 +2133,7 @@ export type LinkPromotionRequest = {
   "topics"?: (string)[]
   /** Also grants the pending `write` rules of the promoted topics. You can repeat the request later to do so. */
   "grant_writes"?: boolean
-  /** How long no producer must have written to the source. */
+  /** How long no client of the source must have written or committed. Unless it is 0, a client that pauses for longer must have been idle for twice its pause, at most 90 s. */
   "quiet_ms"?: number
   /** Promotes nothing, and checks only what does not depend on the source's clients. */
   "dry_run"?: boolean

@@ -1,3 +1,4 @@
+import { formatCount } from './format-quantities.ts'
 import type { Io } from './io.ts'
 import { formatJson, type SnakeCaseOnly } from './json-output.ts'
 import { renderTable, type TableColumn } from './table.ts'
@@ -13,6 +14,8 @@ interface ListFormat<Item> {
   /** The message that replaces an empty table. Default: no message. */
   readonly empty?: string | undefined
   readonly columns: readonly Column<Item>[]
+  /** Whether `--count` has cut the list short. Default: false. */
+  readonly hasMore?: boolean
 }
 
 /** Prints a command's results as text, or with `--json` as one JSON value per line on stdout. */
@@ -56,12 +59,19 @@ export class Output {
   list<Item>(items: readonly Item[] & SnakeCaseOnly<Item>, format: ListFormat<NoInfer<Item>>): Promise<void>
   async list<Item>(
     items: readonly Item[],
-    { empty, toJson, columns }: ListFormat<Item> & { readonly toJson?: (item: Item) => unknown },
+    { empty, toJson, columns, hasMore }: ListFormat<Item> & { readonly toJson?: (item: Item) => unknown },
   ): Promise<void> {
     if (this.#isJson)
       for (const item of items) await this.#io.out(`${JSON.stringify(toJson?.(item) ?? item)}\n`)
     else if (items.length > 0) await this.#io.out(this.formatTable(items, columns))
     else if (empty !== undefined) this.#io.log(empty)
+    if (hasMore) this.truncated(items.length)
+  }
+
+  /** Reports on stderr that a list has stopped at `count` items, with `--json` as one JSON object. */
+  truncated(count: number): void {
+    const message = `the list stops after ${formatCount(count, 'result')}, and more may exist: raise --count`
+    this.#io.log(this.#isJson ? formatJson({ truncated: true, count, message }) : message)
   }
 
   /** Returns a table with one row per item that fits the terminal and ends with a newline. */

@@ -24,7 +24,7 @@ export function renderTable(
 ): string {
   const cells = rows.map((row) => row.map((value) => escapeControlChars(String(value))))
   const widths = header.map((column, index) =>
-    Math.max(column.title.length, ...cells.map((row) => row[index]?.length ?? 0)),
+    cells.reduce((max, row) => Math.max(max, row[index]?.length ?? 0), column.title.length),
   )
   if (options.columns !== null) shrinkToFit(widths, header, options.columns)
   const formatRow = (values: readonly string[]): string =>

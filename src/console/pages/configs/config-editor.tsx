@@ -1,4 +1,4 @@
-import type { Config, ConfigChanges } from '../../../../sdk/javascript/src/client.ts'
+import type { Config, ConfigChanges, ConfigsChanged } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import type { Permission } from '../../lib/permissions.ts'
@@ -8,7 +8,7 @@ import { Action } from '../../ui/action.tsx'
 import { CheckField, SelectField, TextField } from '../../ui/fields.tsx'
 import { Properties } from '../../ui/layout.tsx'
 import { Requires } from '../../ui/requires.tsx'
-import { Badge } from '../../ui/status.tsx'
+import { Badge, Notice } from '../../ui/status.tsx'
 import { EmptyList, Filter, LoadedTable } from '../../ui/table.tsx'
 import { explainValue, toBaseUnit, unitHint } from './config-units.ts'
 
@@ -121,6 +121,15 @@ function change({ type, name, pathName = name }: Resource, isForAll: boolean, bo
   })
 }
 
+/** Names the brokers for which a cluster-wide change has no effect. */
+function overrideNotices({ data: { warnings } }: { readonly data: ConfigsChanged }) {
+  return warnings?.map((warning) => (
+    <Notice key={warning} tone="warning">
+      {warning}
+    </Notice>
+  ))
+}
+
 function EditConfig({ config, ...resource }: ConfigProps) {
   const { name, sensitive } = config
   return (
@@ -162,6 +171,7 @@ function EditConfig({ config, ...resource }: ConfigProps) {
         change(resource, isForAll, { set: { [name]: toBaseUnit(name, value) } })
       }
       success="Config saved"
+      result={overrideNotices}
     />
   )
 }
@@ -187,6 +197,7 @@ function ResetConfig({ config, ...resource }: ConfigProps) {
       }
       submit={() => change(resource, isForAll, { unset: [config.name] })}
       success="Config reset"
+      result={overrideNotices}
     />
   )
 }

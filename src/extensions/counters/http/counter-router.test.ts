@@ -2,6 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { jsonRequester, startServiceBroker } from '../../../../test/support/brokers/service-broker.ts'
 import { Scrape } from '../../../../test/support/clients/metrics-scrape.ts'
 import { counterService } from '../service.ts'
+import type { CounterPort } from '../state/counter-command.ts'
+import { CounterRouter } from './counter-router.ts'
 
 const broker = await startServiceBroker(counterService.clone())
 
@@ -108,4 +110,10 @@ it('exports the number of counters and increments as metrics', async () => {
   const scrape = await Scrape.of(broker.httpUrl)
   expect(scrape.value('millrace_counters', { namespace: 'told' })).toBe(3)
   expect(scrape.value('millrace_counter_increments_total', { namespace: 'told' })).toBe(4)
+})
+
+it('rejects an exact read on a broker that cannot confirm its metadata', async () => {
+  const sourceTopics = { find: () => null, passBarrier: async () => false }
+  const router = new CounterRouter({ sourceTopics } as unknown as CounterPort)
+  expect(await router.catchUp('votes', 'lunch')).toEqual({ rejected: 'not-leader' })
 })

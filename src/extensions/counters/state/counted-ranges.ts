@@ -1,23 +1,11 @@
 import type { TopicIncrements } from './counter-change-batch.ts'
 import type { CounterEvent } from './counter-event.ts'
 import type { NamespaceState } from './namespace-state.ts'
+import type { CountedRanges, RecordRange } from './record-range.ts'
 
 /** The feature level from which the log has `counted-ranges` events. */
 const COUNTED_RANGES_LEVEL = 2
 const RANGES_BYTES = 250
-
-/** The bounds of the offsets and timestamps of some records of one partition. */
-export type RecordRange = readonly [start: number, end: number, timestampMin: number, timestampMax: number]
-
-/**
- * The records that a namespace has counted in one partition of its topic. A link delivers records again if their topic is
- * deleted or their partition is copied again. They keep their offsets and timestamps, unlike the records that replace them.
- */
-export interface CountedRanges {
-  readonly latest: RecordRange
-  /** Everything that was counted before the offsets last started again, or null if they never did. */
-  readonly earlier: RecordRange | null
-}
 
 function union(a: RecordRange | null, b: RecordRange): RecordRange {
   if (a === null) return b

@@ -8,7 +8,7 @@ import {
   encodeAuxiliaryEvent,
   isAuxiliaryEvent,
 } from './auxiliary-event.ts'
-import type { CountedRanges, RecordRange } from './counted-ranges.ts'
+import type { CountedRanges, RecordRange } from './record-range.ts'
 import { decodeSketchEvent, encodeSketchEvent, type SketchEvent } from './sketches/sketch-event.ts'
 import type { SerializedWindowSums } from './windows/window-sums.ts'
 
