@@ -170,6 +170,25 @@ def test_a_broadcast_is_stored_once_if_its_response_is_lost(shop, monkeypatch):
     assert (lost, len(messages)) == ([200], 1)
 
 
+@pytest.mark.parametrize("countdown", [None, DAY])
+def test_a_task_is_stored_once_if_celery_repeats_its_publish(shop, monkeypatch, countdown):
+    shop.configure({"retry_timeout": 0, "routing": False}, broker_url=CONFIG["url"].split(",")[0])
+    shop.send("echo", "first")
+    send, lost = BlockingSession.send, []
+
+    async def lose_first_response(session, url, request, timeout):
+        response = await send(session, url, request, timeout)
+        if request.method == "POST" and not lost:
+            lost.append(response.status)
+            shop.send("echo", "other")
+            raise httpx.ReadError("the response was lost")
+        return response
+
+    monkeypatch.setattr(BlockingSession, "send", lose_first_response)
+    shop.send("echo", "repeated", countdown=countdown)
+    assert (lost, len(shop.jobs())) == ([200], 3)
+
+
 def test_the_statistics_of_a_worker_omit_its_credentials(shop):
     shop.configure({"token": "secret"})
     connection = shop.app.connection()

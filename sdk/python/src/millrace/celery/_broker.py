@@ -5,6 +5,7 @@ import logging
 import math
 import re
 import threading
+import uuid
 from collections import defaultdict, deque
 from collections.abc import Iterator
 from contextlib import suppress
@@ -21,7 +22,14 @@ from .._options import ClientOptions
 from .._request import Policy, path
 from .._services import AsyncQueues
 from .._transport import Transport
-from ..errors import ConflictError, MillraceError, NotFoundError, PermissionDeniedError, QueueNotFoundError
+from ..errors import (
+    ConflictError,
+    MillraceError,
+    NotFoundError,
+    PermissionDeniedError,
+    QueueNotFoundError,
+    UnavailableError,
+)
 from ._messages import has_eta
 
 logger = logging.getLogger("millrace.celery")
@@ -35,6 +43,9 @@ _BATCH_BYTES = 128 * 1024
 _LOOKUP_KEY_COUNT = 3
 _NOT_STARTED = ("waiting", "delayed", "blocked")
 
+Requests = dict[object, tuple[str, int] | JsonObject]
+"""The requests of one publish: the response, or else the slot and sequence number of the idempotency key."""
+
 
 class Broker:
     """One cluster, as one user. All connections of a process that have the same settings share it."""
@@ -45,6 +56,7 @@ class Broker:
         """The next offset of each transient queue, by topic and queue. It outlives a connection."""
         self._transport = Transport(urls, options)
         self._topics: set[str] = set()
+        self._slots: dict[object, list[tuple[str, int]]] = defaultdict(list)
         self._events: dict[object, tuple[deque[JsonObject], threading.Lock]] = defaultdict(
             lambda: (deque(maxlen=_PENDING_EVENTS_MAX), threading.Lock())
         )
@@ -68,21 +80,42 @@ class Broker:
         digest = "" if valid == name else hashlib.sha256(name.encode(errors="surrogatepass")).hexdigest()[:8]
         return f"{valid[:191]}.{digest}".lstrip(".") if digest else name
 
-    def enqueue(self, queue: str, job: JsonObject) -> None:
+    def enqueue(self, queue: str, job: JsonObject, requests: Requests) -> None:
         """A job with an ETA gets a free one of its task's `_lookup_keys`, if there is one."""
         headers = job["payload"]["headers"]
         for key in _lookup_keys(headers["id"], headers.get("retries") or 0) if "run_at" in job else ():
-            if not self._add(queue, {**job, "deduplication_id": key})["duplicate"]:
+            if not self._add(queue, {**job, "deduplication_id": key}, requests)["duplicate"]:
                 return
-        self._add(queue, job)
+        self._add(queue, job, requests)
 
-    def _add(self, queue: str, job: JsonObject) -> JsonObject:
-        target = path("/v1/queues/{}/jobs", queue)
+    def _add(self, queue: str, job: JsonObject, requests: Requests) -> JsonObject:
         try:
-            return self.call("POST", target, job)
+            return self._add_once(queue, job, requests)
         except QueueNotFoundError:
             block_on(AsyncQueues(self._transport)._create_if_missing(queue))
-            return self.call("POST", target, job)
+            return self._add_once(queue, job, requests)
+
+    def _add_once(self, queue: str, job: JsonObject, requests: Requests) -> JsonObject:
+        """After an outage, the slot stays in `requests`, so that no other request supersedes its key."""
+        name, slots = (queue, job.get("deduplication_id")), self._slots[process_key()]
+        if name not in requests:
+            try:
+                requests[name] = slots.pop()
+            except IndexError:
+                requests[name] = str(uuid.uuid4()), 1
+        if isinstance(request := requests[name], dict):
+            return request
+        slot, sequence = request
+        policy = Policy(headers=(("idempotency-key", f"millrace-slot:{slot}:{sequence}"),))
+        try:
+            response = requests[name] = self.call("POST", path("/v1/queues/{}/jobs", queue), job, policy)
+        except MillraceError as error:
+            if not isinstance(error, UnavailableError):
+                del requests[name]
+                slots.append((slot, sequence + 1))
+            raise
+        slots.append((slot, sequence + 1))
+        return response
 
     def status(self, queue: str) -> tuple[int, int] | None:
         """Returns the number of waiting jobs and of workers, or None if the queue does not exist."""

@@ -23,12 +23,13 @@ from .._options import ClientOptions
 from .._request import Policy
 from ..errors import InvalidRequestError, PermissionDeniedError, UnavailableError
 from . import _requests  # noqa: F401
-from ._broker import TOPICS, Broker, logger
+from ._broker import TOPICS, Broker, Requests, logger
 from ._messages import job_of
 from ._sources import Jobs, Source, Subscription
 
 _TRANSIENT = 1
 _DRIVER_TYPE = "millrace"
+_REQUESTS = "millrace_requests"
 _OWN_OPTIONS = {"lease", "queue_name_prefix", "reverse_priorities"}
 _KOMBU_OPTIONS = {"max_retries", "interval_start", "interval_step", "interval_max", "connect_retries_timeout"}
 # A starting worker then asks the others which tasks are revoked.
@@ -77,6 +78,16 @@ class Channel(virtual.Channel):  # type: ignore[misc]
             self._broker.offsets.pop((topic, queue), None)
 
     def basic_publish(self, message: JsonObject, exchange: str, routing_key: str, **_: object) -> None:
+        """Kombu repeats a publish after an outage, with the same `properties`. It must add no second job."""
+        properties = message["properties"]
+        requests = properties.pop(_REQUESTS, {})
+        try:
+            self._publish(message, exchange, routing_key, requests)
+        except UnavailableError:
+            properties[_REQUESTS] = requests
+            raise
+
+    def _publish(self, message: JsonObject, exchange: str, routing_key: str, requests: Requests) -> None:
         self._wrap(message, exchange, routing_key)
         is_task = "task" in message["headers"]
         if is_task and exchange:
@@ -100,7 +111,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
             )
         job = job_of(message, self._get_message_priority(message, self.connection.reverses_priorities))
         for queue in queues:
-            self._broker.enqueue(self._broker.job_queue(queue), job)
+            self._broker.enqueue(self._broker.job_queue(queue), job, requests)
 
     def _needs_job(self, properties: JsonObject, exchange: str, routing_key: str) -> bool:
         """Returns False for an event or a reply. A task of protocol 1 has no headers, but has `reply_to`."""
