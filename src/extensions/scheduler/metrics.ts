@@ -16,7 +16,7 @@ export const SCHEDULER_METRICS = metricsByField({
   missed: [
     'millrace_schedule_missed_total',
     'counter',
-    'Schedule runs skipped because they were late (misfire policy), the previous run was unfinished (overlap policy), or their dependencies share no scheduled time.',
+    'Schedule runs skipped because they were late (misfire policy), the previous run was unfinished (overlap policy), or their dependencies share no scheduled time or are over 100 runs apart.',
   ],
   lateness: [
     'millrace_schedule_lateness_seconds_total',

@@ -7,9 +7,16 @@ import { SchedulerFacade } from './http/scheduler-facade.ts'
 import { schedulerManifest } from './manifest.ts'
 import type { ScheduleQuery, SchedulerCommand, SchedulerEvent, SchedulerReply } from './state/commands.ts'
 import { REPORTS_PER_COMMIT_MIN, SchedulerMachine } from './state/scheduler-machine.ts'
+import { TargetWatcher } from './target-watcher.ts'
 
 /** The cron scheduler service. All schedules are stored in one partition. See docs/guides/scheduling.md. */
-export const scheduler = defineService<SchedulerCommand, SchedulerEvent, SchedulerReply, ScheduleQuery>({
+export const scheduler = defineService<
+  SchedulerCommand,
+  SchedulerEvent,
+  SchedulerReply,
+  ScheduleQuery,
+  SchedulerMachine
+>({
   ...schedulerManifest,
   codec: messagePackCodec(),
   sources: {
@@ -21,6 +28,7 @@ export const scheduler = defineService<SchedulerCommand, SchedulerEvent, Schedul
       ),
   },
   createMachine: (timerQueue, _tokenFloor, memory) => new SchedulerMachine(timerQueue, memory),
+  startWorker: (machine, context, port) => new TargetWatcher(machine, context, port),
   routes(port) {
     const schedules = new SchedulerFacade(port)
     return [...scheduleRoutes(schedules), ...runRoutes(schedules)]

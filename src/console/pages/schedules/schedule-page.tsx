@@ -170,9 +170,12 @@ function Activity({ schedule: { id, state, target }, runs }: HistoryProps) {
       </Stats>
       <Card
         title="Recent runs"
-        description={
-          target.webhook && "A run completes when its call is queued. The webhook's page shows the delivery."
-        }
+        description={[
+          state.runs > runs.length && `Showing ${runs.length} of ${formatNumber(state.runs)} runs.`,
+          target.webhook && "A run completes when its call is queued. The webhook's page shows the delivery.",
+        ]
+          .filter(Boolean)
+          .join(' ')}
         actions={
           canReadHistory &&
           state.runs > runs.length && (

@@ -106,7 +106,7 @@ export const SCHEDULER_ROUTE_DOCS = {
   triggerSchedule: {
     summary: 'Run a schedule now',
     description:
-      'Starts one extra run of a schedule, even if it is paused. The regular run times do not change.',
+      'Starts one extra run of a schedule, even if it is paused. The regular run times do not change. The request is rejected if the target does not exist, or has not accepted an earlier run.',
     example: {
       parameters: { id: 'report' },
       response: { run_id: 'report@2026-12-24T12:00:00.000Z-7cdJlkZs2mYT6hWbqVnNxg' },
@@ -126,6 +126,6 @@ export const SCHEDULER_ROUTE_DOCS = {
     summary: 'List recent schedule runs',
     description:
       'Returns the last 10 runs and all unfinished runs of each schedule on which you have the `describe` permission. For older runs, read the `__runs` topic.',
-    example: { response: { runs: [RUN], next: null } },
+    example: { response: { runs: [RUN], next: null, truncated: false } },
   },
 } as const

@@ -140,7 +140,7 @@ it('the runs and the cursor of a page name only schedules that the client may de
   }
   expect(await page('')).toMatchObject({ runs: [{ schedule_id: 'c' }], next: 'c' })
   expect(await page('c')).toMatchObject({ runs: [{ schedule_id: 'e' }], next: 'e' })
-  expect(await page('e')).toEqual({ runs: [], next: null })
+  expect(await page('e')).toEqual({ runs: [], next: null, truncated: false })
 })
 
 it.each([

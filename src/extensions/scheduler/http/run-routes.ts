@@ -54,6 +54,7 @@ const backfillSchedule = defineRoute('POST', '/v1/schedules/:id/backfill', {
         'bad-request',
         `the backfill range contains more than ${BACKFILL_RUNS_MAX} runs of the schedule; use a shorter range`,
       )
+    await schedules.requireTargets([schedule], request, true)
     if (runs > 0)
       await schedules.submit({ kind: 'backfill', id, firstMs: firstMs!, endMs: untilMs }, 'schedule', request)
     return jsonResponse(200, { runs })
@@ -88,15 +89,17 @@ const listRuns = defineRoute('GET', '/v1/runs', {
     if (schedule !== '' && !isAllowed(permission.operation, permission.type, schedule))
       return permissionDeniedResponse(request, permission)
     const runsQuery = { kind: 'runs', schedule: schedule === '' ? null : schedule, state, limit } as const
+    let truncated = false
     for (let after = cursor; ; ) {
       const reply = await schedules.query({ ...runsQuery, after }, 'runs', request)
       const { next } = reply
       const runs = reply.runs.filter((run) => isVisible('describe', 'schedule', run.schedule))
+      truncated ||= reply.trimmed?.some((id) => isVisible('describe', 'schedule', id)) ?? false
       const visibleNext =
         next === null || isVisible('describe', 'schedule', next) ? next : runs.at(-1)?.schedule
       // The cursor would reveal a schedule that the client may not describe, so fetch the next page here.
       if (visibleNext === undefined) after = next!
-      else return jsonResponse(200, { runs: runs.map((run) => runJson(run)), next: visibleNext })
+      else return jsonResponse(200, { runs: runs.map((run) => runJson(run)), next: visibleNext, truncated })
     }
   },
 })

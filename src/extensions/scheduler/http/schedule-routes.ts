@@ -5,7 +5,7 @@ import { parseVersionCondition } from '../../../endpoint/conditional-requests.ts
 import { bindRoutes, defineRoute, resourceAccess } from '../../../endpoint/define-route.ts'
 import { failWith } from '../../../endpoint/http-problem.ts'
 import { type HttpRequest, type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
-import { enumOf, type JsonOf } from '../../../endpoint/json-schemas.ts'
+import { definitionName, enumOf, type JsonOf } from '../../../endpoint/json-schemas.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
 import { textHeader } from '../../../protocol/record-fields.ts'
 import { trimPage } from '../../../state-machine/service/requests/acl-filtered-pagination.ts'
@@ -78,12 +78,23 @@ const listSchedules = defineListRoute('/v1/schedules', {
     ['failing', 'linked'],
     '`failing` returns only schedules that are blocked or whose latest attempt failed, unless a user has paused them. `linked` returns only schedules that have dependencies or dependents.',
   ),
+  filters: {
+    queue: { ...definitionName('queue'), description: 'Return only the schedules that target this queue.' },
+  },
   async read(schedules: SchedulerFacade, page, request, only) {
+    const queue = request.query['queue'] as string | undefined
     const items: ScheduleState[] = []
     for (let { after } = page; ; ) {
-      const query = { kind: 'list', page: { ...page, after }, ...(only && { only }) } as const
+      const query = {
+        kind: 'list',
+        page: { ...page, after },
+        targetQueue: queue,
+        ...(only && { only }),
+      } as const
       const { states, hasMore, scannedTo } = await schedules.query(query, 'schedules', request)
-      const checked = await schedules.withQueueStatus(states, request)
+      // A leader of release 0.1.0 ignores `targetQueue`.
+      const matches = states.filter(({ schedule }) => !queue || schedule.definition.target.queue === queue)
+      const checked = await schedules.withTargetStatus(matches, request)
       items.push(...(only === 'failing' ? checked.filter(isFailing) : checked))
       if (!hasMore) return trimPage(items, page.limit, ({ schedule }) => schedule.id)
       const isCutShort = scannedTo === undefined && states.length < page.limit
@@ -118,7 +129,7 @@ const crud = defineCrudRoutes('/v1/schedules/:id', {
   async read(request, schedules: SchedulerFacade) {
     const { id } = request.parameters
     const { state } = await schedules.query({ kind: 'show', id }, 'schedule', request)
-    const [checked] = await schedules.withQueueStatus([state], request)
+    const [checked] = await schedules.withTargetStatus([state], request)
     return { json: scheduleBody(checked!), version: state.schedule.version }
   },
   async save(request, schedules) {
@@ -155,6 +166,8 @@ const triggerSchedule = defineRoute('POST', '/v1/schedules/:id/trigger', {
   responseSchemas: { 200: TRIGGERED_RUN_SCHEMA },
   async handle(request, schedules: SchedulerFacade) {
     const { id } = request.parameters
+    const { state } = await schedules.query({ kind: 'show', id }, 'schedule', request)
+    await schedules.requireTargets([state.schedule], request, true)
     const reply = await schedules.submit({ kind: 'trigger', id }, 'triggered', request)
     return jsonResponse(200, { run_id: reply.runId })
   },
@@ -172,7 +185,7 @@ async function saveAll(
     validateHeaders(schedules, schedule)
     return owner === undefined ? schedule : { ...schedule, owner }
   })
-  await schedules.requireQueues(owned, request)
+  await schedules.requireTargets(owned, request)
   return schedules.submit({ kind: 'put', schedules: owned, ...condition }, 'put', request)
 }
 

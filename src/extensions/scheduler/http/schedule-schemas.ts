@@ -218,5 +218,8 @@ export const RUN_PAGE_SCHEMA = exactObject('RunPage', {
   properties: {
     runs: arrayOf(RUN_SCHEMA, 'The schedule runs, sorted by schedule name and then newest first.'),
     next: NEXT_PAGE_SCHEMA,
+    truncated: boolean(
+      'True if a schedule that this page covers has had older runs, which only the `__runs` topic still has.',
+    ),
   },
 })

@@ -1,10 +1,8 @@
-import { groupBy } from '../../../base/collections.ts'
 import { preconditionFailedResponse } from '../../../endpoint/conditional-requests.ts'
 import { failWith } from '../../../endpoint/http-problem.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import type { RoutePort } from '../../../state-machine/service/define-service.ts'
-import type { JobReply, QueueLookup } from '../../jobs/state/job-commands.ts'
 import { TimeZoneCache } from '../cron/time-zone-cache.ts'
 import type { NamedSchedule } from '../definition.ts'
 import {
@@ -15,6 +13,8 @@ import {
   type ScheduleState,
   scheduleNotFound,
 } from '../state/commands.ts'
+import { missingTargetReason, targetLabel } from '../state/schedules/target-status.ts'
+import { lookUpTargets } from '../target-lookup.ts'
 import { schedulerProblem, schedulerUnavailableProblem } from './problems.ts'
 
 /**
@@ -65,19 +65,26 @@ export class SchedulerFacade {
     return expectReply(await this.port.query(MACHINE_KEY, query, request), expected, request)
   }
 
-  /** Ends the request unless the target queues of these schedules exist. */
-  async requireQueues(schedules: readonly NamedSchedule[], request: HttpRequest): Promise<void> {
-    const problemOf = await this.#checkQueues(schedules, request)
+  /**
+   * Ends the request unless the target queues and webhooks of these schedules exist.
+   * @param allowsOutage whether to continue if a target cannot be looked up
+   */
+  async requireTargets(
+    schedules: readonly NamedSchedule[],
+    request: HttpRequest,
+    allowsOutage = false,
+  ): Promise<void> {
+    const problemOf = await this.#checkTargets(schedules, request)
     for (const schedule of schedules) {
       const problem = problemOf(schedule)
-      if (problem !== undefined)
+      if (problem !== undefined && !(allowsOutage && problem.type === 'not-ready'))
         failWith(schedulerProblem(problem.type, `schedule ${schedule.id}: ${problem.detail}`))
     }
   }
 
-  /** Marks the schedules whose target queue is missing or unavailable as blocked. */
-  async withQueueStatus(states: readonly ScheduleState[], request: HttpRequest): Promise<ScheduleState[]> {
-    const problemOf = await this.#checkQueues(
+  /** Marks the schedules whose target queue or webhook is missing or unavailable as blocked. */
+  async withTargetStatus(states: readonly ScheduleState[], request: HttpRequest): Promise<ScheduleState[]> {
+    const problemOf = await this.#checkTargets(
       states.map(({ schedule }) => schedule),
       request,
     )
@@ -87,39 +94,27 @@ export class SchedulerFacade {
     }))
   }
 
-  /** Looks up the target queues of schedules. Resolves to a function that returns why one is unusable. */
-  async #checkQueues(schedules: readonly NamedSchedule[], request: HttpRequest) {
-    const targets = new Set(schedules.flatMap(({ definition }) => definition.target.queue ?? []))
-    const problems = new Map([...targets].map((name) => [name, queueProblem(name, true)]))
-    const jobs = this.port.peerOf<JobReply, QueueLookup>('jobs')
-    if (targets.size > 0 && jobs !== undefined && !(await jobs.isUnused()))
-      await Promise.all(
-        Array.from(
-          groupBy(targets, (name) => jobs.partitionOf(name)),
-          async ([partition, names]) => {
-            const reply = await jobs.query(partition, { kind: 'find-queues', names }, request)
-            if ('names' in reply) for (const name of reply.names) problems.delete(name)
-            else for (const name of names) problems.set(name, queueProblem(name, false))
-          },
-        ),
-      )
-    return ({ definition }: NamedSchedule) => problems.get(definition.target.queue ?? '')
+  /** Looks up the targets of schedules. Resolves to a function that returns why one is unusable. */
+  async #checkTargets(schedules: readonly NamedSchedule[], request: HttpRequest) {
+    const targets = schedules.map(({ definition }) => definition.target)
+    const problems = await lookUpTargets(this.port, targets, request)
+    return ({ definition }: NamedSchedule) => {
+      const label = targetLabel(definition.target)
+      if (!problems.has(label)) return undefined
+      return problems.get(label) === 'missing'
+        ? ({ type: 'invalid-target', detail: missingTargetReason(label) } as const)
+        : ({
+            type: 'not-ready',
+            detail: `the partition of target ${label} is unavailable: try again`,
+          } as const)
+    }
   }
-}
-
-function queueProblem(name: string, isMissing: boolean) {
-  return isMissing
-    ? ({ type: 'invalid-target', detail: `target queue ${name} does not exist: create it first` } as const)
-    : ({
-        type: 'not-ready',
-        detail: `the partition of target queue ${name} is unavailable: try again`,
-      } as const)
 }
 
 /** Returns the reply of a scheduler that has no schedules. */
 function emptyReply(query: ScheduleQuery): SchedulerReply {
   if (query.kind === 'show') return scheduleNotFound(query.id)
-  if (query.kind === 'list') return { kind: 'schedules', states: [], hasMore: false }
+  if (query.kind !== 'runs') return { kind: 'schedules', states: [], hasMore: false }
   return query.schedule === null ? { kind: 'runs', runs: [], next: null } : scheduleNotFound(query.schedule)
 }
 

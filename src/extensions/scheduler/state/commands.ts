@@ -51,8 +51,15 @@ export type ScheduleCommand =
 
 export type ScheduleQuery =
   | { readonly kind: 'show'; readonly id: string }
-  /** With `failing`, the reply also has the schedules that would be failing if their target queue were missing. */
-  | { readonly kind: 'list'; readonly page: PageRequest; readonly only?: 'failing' | 'linked' }
+  /** With `failing`, the reply also has the schedules that would be failing if their queue or webhook were missing. */
+  | {
+      readonly kind: 'list'
+      readonly page: PageRequest
+      readonly only?: 'failing' | 'linked'
+      readonly targetQueue?: string | undefined
+    }
+  /** Returns those of these topics that do not exist. Only the leader itself sends it. */
+  | { readonly kind: 'missing-topics'; readonly names: readonly string[] }
   /**
    * Lists the runs of one schedule. If `schedule` is null, lists about `limit` runs of the schedules whose
    * names sort after `after`.
@@ -112,6 +119,7 @@ export type SchedulerReply =
    */
   | { readonly kind: 'schedule'; readonly state: ScheduleState }
   | { readonly kind: 'triggered'; readonly runId: string }
+  | { readonly kind: 'topics'; readonly names: readonly string[] }
   /** The reply to `list`, sorted by schedule name. `scannedTo` is the name at which a filtered scan has paused. */
   | {
       readonly kind: 'schedules'
@@ -121,9 +129,14 @@ export type SchedulerReply =
     }
   /**
    * The reply to `runs`, grouped by schedule and newest first. `next` is the schedule name to continue after,
-   * or null on the last page.
+   * or null on the last page. `trimmed` has the page's schedules that had more runs than the scheduler keeps.
    */
-  | { readonly kind: 'runs'; readonly runs: readonly ScheduledRun[]; readonly next: string | null }
+  | {
+      readonly kind: 'runs'
+      readonly runs: readonly ScheduledRun[]
+      readonly next: string | null
+      readonly trimmed?: readonly string[]
+    }
 
 /**
  * The output of one step of the scheduler's state machine: events to log, replies, timer changes and records

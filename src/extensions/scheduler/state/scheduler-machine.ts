@@ -1,4 +1,5 @@
 import { sumBy } from '../../../base/collections.ts'
+import type { ResourceWarning } from '../../../model/broker/health-report.ts'
 import { unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
 import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
 import {
@@ -17,6 +18,7 @@ import { NamedTimers } from '../../../state-machine/timers/named-timers.ts'
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
 import type { RunReport } from '../../jobs/run-messages.ts'
 import { chainSteps } from '../../jobs/state/job-decision.ts'
+import type { ScheduleTarget } from '../definition.ts'
 import { SCHEDULER_METRICS } from '../metrics.ts'
 import type {
   ScheduleQuery,
@@ -33,6 +35,7 @@ import { SchedulerStores } from './scheduler-stores.ts'
 import { ClockRecovery } from './schedules/clock-recovery.ts'
 import { ScheduleEditor } from './schedules/schedule-editor.ts'
 import { querySchedules } from './schedules/schedule-queries.ts'
+import { TARGET_MISSING, type TargetStatus, targetLabel } from './schedules/target-status.ts'
 
 /** The number of reports from job queues whose changes always fit in one batch of the log. */
 export const REPORTS_PER_COMMIT_MIN = 10
@@ -60,6 +63,17 @@ export class SchedulerMachine
     this.#starter = new RunStarter(this.#stores, this.#dispatcher)
     this.#editor = new ScheduleEditor(this.#stores, this.#starter)
     this.#clock = new ClockRecovery(this.#stores, this.#dispatcher)
+  }
+
+  get targets(): TargetStatus {
+    return this.#stores.targets
+  }
+
+  /** Returns one schedule's target for each `targetLabel`. */
+  distinctTargets(): Map<string, ScheduleTarget> {
+    return new Map(
+      Array.from(this.#stores.schedules.all(), ({ definition: { target } }) => [targetLabel(target), target]),
+    )
   }
 
   stopsDefinition({ kind }: SchedulerCommand): boolean {
@@ -136,6 +150,14 @@ export class SchedulerMachine
   *statuses({ denialOf }: DenialChecks): Iterable<DefinitionStatus> {
     for (const stored of this.#stores.schedules.all())
       yield [stored.id, scheduleDenialReason(stored, denialOf)]
+  }
+
+  *healthWarnings(): Iterable<ResourceWarning | null> {
+    if (this.targets.missing.size === 0) return
+    for (const { id, definition, progress } of this.#stores.schedules.all()) {
+      const isBlocked = !progress.isPaused && this.targets.missing.has(targetLabel(definition.target))
+      yield isBlocked ? { condition: TARGET_MISSING, name: id } : null
+    }
   }
 
   samples(metric: string): Iterable<ServiceSample> {

@@ -7,9 +7,11 @@ import { createCachedTimeFormatter } from './runs/run-record.ts'
 import { RunStore } from './runs/run-store.ts'
 import { ParsedScheduleCache } from './schedules/parsed-schedule-cache.ts'
 import { ScheduleStore } from './schedules/schedule-store.ts'
+import { TargetStatus } from './schedules/target-status.ts'
 
 /** The replicated state of schedules and their runs, with the timers and caches that derive from it. */
 export class SchedulerStores {
+  readonly targets = new TargetStatus()
   readonly timers: NamedTimers
   readonly schedules: ScheduleStore
   readonly runs: RunStore

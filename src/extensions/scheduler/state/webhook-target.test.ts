@@ -39,8 +39,11 @@ it('a schedule calls only its target webhook, bypassing filters and using the ru
 
 it('a new webhook does not receive calls that predate it', async () => {
   const webhook = { url: `${fixture.receiver.url}/anew`, topics: ['orders'], body: 'as_is' }
+  await fixture.request('PUT', '/anew', { ...webhook, url: `${fixture.receiver.url}/before` })
   await fixture.request('PUT', '/v1/schedules/anew', schedule({ webhook: 'anew', value: 'early' }))
   await trigger('anew')
+  await fixture.receiver.waitForRequests('/before', 1)
+  await fixture.request('DELETE', '/anew')
   await fixture.request('PUT', '/anew', webhook)
   await fixture.request('PUT', '/v1/schedules/anew', schedule({ webhook: 'anew', value: 'late' }))
   await trigger('anew')
@@ -49,6 +52,7 @@ it('a new webhook does not receive calls that predate it', async () => {
 
 it.each([
   [{ webhook: 'called', topic: 'orders' }, 'target must have exactly one of topic, webhook and queue'],
+  [{ webhook: 'misspelled' }, 'target webhook misspelled does not exist'],
   [{ topic: '__webhook_calls' }, 'topic __webhook_calls is internal'],
 ])('rejects an invalid target: %j', async (target, detail) => {
   const { status, body } = await fixture.request<Problem>('PUT', '/v1/schedules/wrong', schedule(target))

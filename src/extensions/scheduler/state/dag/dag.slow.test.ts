@@ -111,6 +111,22 @@ describe('a schedule with dependencies', () => {
     expect(fixture.newRuns('b')).toEqual([])
   })
 
+  it.each([
+    ['* * * * *', 3],
+    ['0 0 * * *', 0],
+  ])(
+    'counts a dropped time as missed only if its other dependency, with %s, has that time',
+    (pattern, missed) => {
+      fixture.put('a', {})
+      fixture.put('b', { pattern })
+      fixture.execute({ kind: 'pause', id: 'b' })
+      depends('c', { all: [{ id: 'a' }, { id: 'b' }] })
+      fixture.pass(103 * MINUTE)
+      const { state } = fixture.query({ kind: 'show', id: 'c' }) as ScheduleReply
+      expect(state.schedule.progress.missed).toBe(missed)
+    },
+  )
+
   it('is rejected if a dependency is missing or forms a cycle', () => {
     expect(depends('b', { all: [{ id: 'a' }] })).toBe('rejected')
     fixture.put('a', {})

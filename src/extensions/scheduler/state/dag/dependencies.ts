@@ -71,14 +71,18 @@ export function upstreamIdsOf(definition?: Dependent['definition']): string[] {
 
 /**
  * Records a finished upstream run for a dependent schedule. Returns the updated joins and whether the
- * dependent schedule must run now.
+ * dependent schedule must run now. `dropped` is the oldest join, if the limit has removed it.
  */
 export function applyUpstreamRun(
   dependencies: ScheduleDependencies,
   joins: readonly DependencyJoin[],
   schedule: string,
   { scheduledMs, state }: Run,
-): { readonly joins: readonly DependencyJoin[]; readonly shouldRun: boolean } {
+): {
+  readonly joins: readonly DependencyJoin[]
+  readonly shouldRun: boolean
+  readonly dropped: DependencyJoin | undefined
+} {
   const upstream = dependenciesOf(dependencies)
   const { on = 'success' } = upstream.find(({ id }) => id === schedule)!
   const isMet = on === 'completion' || (on === 'success') === (state === 'completed')
@@ -99,7 +103,7 @@ export function applyUpstreamRun(
   }
   const otherJoins = joins.filter((candidate) => candidate !== existing)
   const after = join.finished.length === upstream.length ? otherJoins : [...otherJoins, join]
-  return { joins: after.slice(-JOINS_MAX), shouldRun }
+  return { joins: after.slice(-JOINS_MAX), shouldRun, dropped: after.at(-JOINS_MAX - 1) }
 }
 
 /** The fields of a schedule that the dependency graph needs. */

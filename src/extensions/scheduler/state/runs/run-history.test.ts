@@ -122,7 +122,7 @@ describe('run history on a broker', () => {
     )
     const published = records.map(({ value }) => JSON.parse(String(value)))
     expect(published).toHaveLength(3)
-    expect({ runs: published.toReversed(), next: null }).toEqual(listed)
+    expect({ runs: published.toReversed(), next: null, truncated: false }).toEqual(listed)
     expect(records.map(({ key }) => String(key))).toEqual(published.map((run) => run.run_id))
   })
 

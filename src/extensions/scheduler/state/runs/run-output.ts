@@ -75,9 +75,11 @@ export function describeSchedule(
   const isDue = (dueMs !== null && dueMs <= calendarMsOf(context)) || !!pendingRuns?.length
   return {
     schedule,
-    blockedReason: isDue
-      ? (checkTargetTopic(schedule, context) ?? outputBlockedReason(schedule, context))
-      : (dependencyChecker?.blockedReason(schedule, context) ?? null),
+    blockedReason:
+      checkTargetTopic(schedule, context) ??
+      (isDue
+        ? outputBlockedReason(schedule, context)
+        : (dependencyChecker?.blockedReason(schedule, context) ?? null)),
   }
 }
 

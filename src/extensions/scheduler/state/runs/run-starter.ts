@@ -4,7 +4,7 @@ import { BLOCKED_RETRY_MS } from '../../../jobs/state/leases/attempts.ts'
 import { dueTime, nextRun } from '../../cron/next-run.ts'
 import type { OverlapPolicy } from '../../definition.ts'
 import type { SchedulerDecision, SchedulerEvent } from '../commands.ts'
-import { applyUpstreamRun } from '../dag/dependencies.ts'
+import { applyUpstreamRun, type DependencyJoin } from '../dag/dependencies.ts'
 import type { SchedulerStores } from '../scheduler-stores.ts'
 import { withFiredTime } from '../schedules/fired-ranges.ts'
 import {
@@ -149,7 +149,9 @@ export class RunStarter {
       const decision = this.#dispatcher.startRun(stored, run, context, overlap)
       return decision === null ? null : this.withNotifications(decision)
     }
-    const effect = runEffect(stored, runRecord(target, stored.id, run, this.#stores.formatTime), context)
+    const effect =
+      this.#stores.targets.waitReason(target) ??
+      runEffect(stored, runRecord(target, stored.id, run, this.#stores.formatTime), context)
     if (typeof effect === 'string') return effect
     const event = { kind: 'run-updated', schedule: stored.id, run: { ...run, state: 'completed' } } as const
     return { events: [this.#markForNotification(event)], effects: [effect] }
@@ -168,11 +170,13 @@ export class RunStarter {
     const event = { kind: 'run-updated', schedule, run: { ...run, lastNotified: child } } as const
     const stored = this.#stores.schedules.get(child)!
     const dependencies = stored.definition.depends_on!
-    const { joins, shouldRun } = applyUpstreamRun(dependencies, stored.progress.joins, schedule, run)
+    const { joins, shouldRun, dropped } = applyUpstreamRun(dependencies, stored.progress.joins, schedule, run)
     const progress = { ...stored.progress, joins }
     if (!shouldRun || progress.isPaused) {
       const isMissed =
-        !progress.isPaused && this.#stores.dependencyChecker.blockedReason(stored, context) !== null
+        !progress.isPaused &&
+        (this.#stores.dependencyChecker.blockedReason(stored, context) !== null ||
+          this.#couldHaveRun(stored, dropped))
       return { events: [event, progressEvent(stored, isMissed ? this.#countRun(progress, null) : progress)] }
     }
     // A triggered or backfilled run has a unique ID suffix, which its downstream runs inherit.
@@ -186,6 +190,21 @@ export class RunStarter {
     const updated = { ...this.#countRun(progress, started), lastMs: run.scheduledMs }
     const { events, ...rest } = withProgress(started, stored, updated)
     return { ...rest, events: [event, ...events] }
+  }
+
+  /** Returns whether a join has waited only for runs that the patterns of its remaining dependencies include. */
+  #couldHaveRun({ definition }: StoredSchedule, join: DependencyJoin | undefined): boolean {
+    const { schedules, parsedSchedules } = this.#stores
+    const all = definition.depends_on?.all
+    if (all === undefined || join === undefined || join.metCount < join.finished.length) return false
+    return all.every(({ id }) => {
+      if (join.finished.includes(id)) return true
+      const upstream = schedules.get(id)
+      return (
+        upstream !== undefined &&
+        nextRun(parsedSchedules.get(upstream), join.scheduledMs - 1) === join.scheduledMs
+      )
+    })
   }
 
   /** If the event finishes a run for the first time, marks the run so that dependent schedules are notified. */

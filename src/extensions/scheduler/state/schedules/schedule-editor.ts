@@ -16,6 +16,7 @@ import { terminateJobs } from '../runs/run-dispatcher.ts'
 import { checkTargetTopic, describeSchedule, scheduleDenialReason } from '../runs/run-output.ts'
 import { formatRunTime, runIdOf } from '../runs/run-record.ts'
 import type { RunStarter } from '../runs/run-starter.ts'
+import { blockedReasonOf } from '../runs/run-store.ts'
 import type { SchedulerStores } from '../scheduler-stores.ts'
 import { CLOCK_CHECK_TIMER } from './clock-recovery.ts'
 import { resolvePastRun } from './misfire-resolver.ts'
@@ -48,6 +49,10 @@ export class ScheduleEditor {
     const startsRuns = command.kind === 'trigger' || command.kind === 'backfill'
     const denial = startsRuns ? scheduleDenialReason(existing, context.denialOf) : null
     if (denial !== null) return reject(requestId, 'owner-denied', denial)
+    const blocked = startsRuns && this.#blockageOf(existing, context)
+    if (blocked)
+      return reject(requestId, blocked.reason, `schedule ${existing.id} is blocked: ${blocked.cause}`)
+    if (startsRuns) this.#stores.targets.confirm(existing.definition.target)
     switch (command.kind) {
       case 'delete': {
         const { dependents } = this.#stores.schedules
@@ -72,6 +77,21 @@ export class ScheduleEditor {
     }
   }
 
+  /** Returns why a further run could not start, if the target topic is unusable or an earlier run is blocked. */
+  #blockageOf(
+    stored: StoredSchedule,
+    context: ServiceContext,
+  ): { reason: RejectionReason; cause: string } | null {
+    const { queue } = stored.definition.target
+    const runs = this.#stores.runs.runsOf(stored.id).filter(({ work }) => work?.queue === queue)
+    const run = runs.find(blockedReasonOf)
+    const cause = checkTargetTopic(stored, context) ?? blockedReasonOf(run ?? null)
+    // A run that is not in the state `blocked` has a job, which no worker can run.
+    return cause
+      ? { reason: run && run.state !== 'blocked' ? 'already-running' : 'invalid-target', cause }
+      : null
+  }
+
   #put(
     { schedules, condition }: Extract<ScheduleCommand, { kind: 'put' }>,
     requestId: number,
@@ -93,6 +113,7 @@ export class ScheduleEditor {
       const stored = this.#toStoredSchedule(named, existing, context)
       const schedule = resolvePastRun(stored, existing, this.#stores.parsedSchedules, calendarMsOf(context))
       if (typeof schedule === 'string') return reject(requestId, 'bad-request', schedule)
+      this.#stores.targets.confirm(named.definition.target)
       saved.push(schedule)
       if (schedule !== existing) changed.push(schedule)
       if (existing === undefined) newCount++

@@ -28,11 +28,14 @@ export function querySchedules(
       : { kind: 'schedule', state: describe(stores, schedule, context) }
   }
   if (query.kind === 'runs') return listRuns(stores, query)
+  if (query.kind === 'missing-topics')
+    return { kind: 'topics', names: query.names.filter((name) => context.topicIdOf(name) === null) }
   const { found, ...position } = stores.schedules.page(query.page, (item) => {
+    if (query.targetQueue !== undefined && item.definition.target.queue !== query.targetQueue) return false
     if (query.only === 'linked')
       return item.definition.depends_on !== undefined || stores.schedules.dependents.has(item.id)
     if (query.only === undefined) return true
-    return item.definition.target.queue !== undefined || isFailing(describe(stores, item, context))
+    return item.definition.target.topic === undefined || isFailing(describe(stores, item, context))
   })
   return { kind: 'schedules', states: found.map((item) => describe(stores, item, context)), ...position }
 }
@@ -52,14 +55,16 @@ function listRuns(
 ): SchedulerReply {
   if (schedule !== null && stores.schedules.get(schedule) === undefined) return scheduleNotFound(schedule)
   const runs: ScheduledRun[] = []
+  const trimmed: string[] = []
   let scannedCount = 0
   for (const name of schedule === null ? stores.schedules.namesFrom(after) : [schedule]) {
     if (schedule === null && name === after) continue
     for (const run of stores.runs.runsOf(name).toReversed())
       if (state === null || run.state === state) runs.push({ schedule: name, run })
+    if (stores.schedules.get(name)!.progress.runs > stores.runs.runsOf(name).length) trimmed.push(name)
     scannedCount++
     if (schedule === null && (runs.length >= limit || scannedCount === SCHEDULES_SCANNED_MAX))
-      return { kind: 'runs', runs, next: name }
+      return { kind: 'runs', runs, next: name, trimmed }
   }
-  return { kind: 'runs', runs, next: null }
+  return { kind: 'runs', runs, next: null, trimmed }
 }
