@@ -598,6 +598,12 @@ groups:
         annotations:
           summary: "Jobs in queue {{ $labels.queue }} completed, but their results were not stored"
           description: "Run `millrace job list {{ $labels.queue }} --error-type ResultDropped` to find results that were too large or not serializable, and fix their handlers. If there are none, the queue had no disk space: shorten its retention."
+      - alert: MillraceJobQueueAlmostFull
+        expr: max by (job, queue) (max_over_time(millrace_jobs_queue_almost_full[3m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Queue {{ $labels.queue }} is full or almost full"
+          description: "A full queue rejects new jobs. Run `millrace job errors {{ $labels.queue }}`, and retry or delete the failed jobs. See docs/guides/job-monitoring.md#when-a-queue-is-full."
       - alert: MillraceJobQueueStalled
         expr: max by (job, queue) (max_over_time(millrace_jobs_queue_stalled[3m])) > 0
         for: 5m

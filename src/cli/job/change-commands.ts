@@ -11,7 +11,7 @@ import { splitLines } from '../common/io/split-lines.ts'
 import { jobList } from './inspect-commands.ts'
 import { type JobFilterOptions, toJobFilter, withJobFilterOptions } from './job-filter.ts'
 
-type BulkRequest = ReturnType<typeof toJobFilter> & Pick<BulkJobAction, 'action' | 'dry_run'>
+type BulkRequest = ReturnType<typeof toJobFilter> & Pick<BulkJobAction, 'action' | 'dry_run' | 'selection'>
 type Action = BulkJobAction['action']
 
 interface ChangeOptions extends JobFilterOptions, HttpOptions {
@@ -40,14 +40,15 @@ async function changeMatches(context: HttpContext, action: Action, queue: string
   const { lock: name, token, yes } = options
   if ((name === undefined) !== (token === undefined))
     throw usageError('--lock and --token require each other')
-  const request = { action, ...toJobFilter(options, io.environment.wallMs()) }
+  const request: BulkRequest = { action, ...toJobFilter(options, io.environment.wallMs()) }
   // The steps are retried for minutes, so detect a wrong address first.
   await http.selectBroker()
   // A deduplication ID is as specific as a job ID, and counting would need the permission to read.
   const isBulk = options.deduplicationId === undefined
   const mustConfirm = isBulk && !yes && (io.isInteractive || action === 'delete')
   if (mustConfirm || (isBulk && !json)) {
-    const count = await runSteps(context, queue, { ...request, dry_run: true })
+    const { selection, ...count } = await runSteps(context, queue, { ...request, dry_run: true })
+    if (selection !== undefined) request.selection = selection
     if (count.changed === 0) return output.status(count, formatTotal(action, count))
     io.log(`found ${formatCount(count.changed, 'job')} to ${action}`)
   }
@@ -87,7 +88,7 @@ async function runSteps({ io, http }: HttpContext, queue: string, request: BulkR
   const { action, dry_run: isDryRun } = request
   const transport = new Transport({ ...http.sdkOptions, ...STEP_TIMEOUTS }, io.environment)
   const progress = new ProgressBar(io, action)
-  const total = { changed: 0, skipped: 0 }
+  const total: Pick<BulkJobResult, 'changed' | 'skipped' | 'selection'> = { changed: 0, skipped: 0 }
   const summary = () => `${PAST_TENSES[action]} ${formatCount(total.changed, 'job')}`
   let scanCount: number | undefined
   try {
@@ -100,6 +101,7 @@ async function runSteps({ io, http }: HttpContext, queue: string, request: BulkR
       )
       total.changed += step.changed
       total.skipped += step.skipped
+      if (step.selection !== undefined) total.selection ??= step.selection
       scanCount ??= step.changed + step.skipped + step.remaining
       if (!isDryRun) progress.update(Math.max(0, scanCount - step.remaining), scanCount, summary())
       cursor = step.next
@@ -130,6 +132,6 @@ export function defineJobChangeCommand(command: CliCommand, action: Action): Cli
       else await changeMatches(context, action, queue, options)
     })
     .details(
-      'Select jobs by ID, by filters or with --all. Without a job ID or a deduplication ID, the command first counts the jobs, and asks for confirmation on a terminal. It then changes the jobs that match at that time. It shows its progress, retries for up to 5 minutes if no broker is available, and ignores jobs that are enqueued meanwhile.',
+      'Select jobs by ID, by filters or with --all. Without a job ID or a deduplication ID, the command first counts the jobs, and asks for confirmation on a terminal. It then changes those of the counted jobs that still match. It shows its progress, and retries for up to 5 minutes if no broker is available.',
     )
 }

@@ -262,3 +262,14 @@ it('continues a bulk action with the right count if the response to each step is
 it.each(['999ms', '25h'])('rejects --lease %s as a usage error', async (lease) => {
   expect((await cli(`job worker mail --run true --lease ${lease}`)).exitCode).toBe(2)
 })
+
+it('warns that the deletion of a queue blocks its schedules', async () => {
+  for (const name of ['targeted', 'spared']) {
+    await cli(`queue set ${name}`)
+    await cli(`schedule set of-${name} @yearly --queue ${name}`)
+  }
+  expect((await cli('queue delete targeted')).notes).toEqual([
+    'deleted queue targeted',
+    expect.stringMatching(/^warning: .*: of-targeted$/),
+  ])
+})

@@ -110,10 +110,20 @@ function pauseOrResume(action: 'pause' | 'resume') {
   }
 }
 
-async function queueDelete({ output, http }: HttpContext, queues: readonly string[]): Promise<void> {
+async function queueDelete({ io, output, http }: HttpContext, queues: readonly string[]): Promise<void> {
   for (const queue of queues) {
     const { data } = await http.DELETE('/v1/queues/{queue}', { params: { path: { queue } } })
     await output.status(data, `deleted queue ${queue}`)
+    // The queue is gone, so an outage of the scheduler must not fail the command. `cluster health` warns too.
+    const page = await http
+      .GET('/v1/schedules', { params: { query: { queue, limit: 10 } } })
+      .catch(() => null)
+    if (!page?.data.schedules.length) continue
+    const ids =
+      page.data.schedules.map(({ id }) => id).join(', ') + (page.data.next === null ? '' : ' and more')
+    io.log(
+      `warning: these schedules target queue ${queue}, and are blocked until you create it again: ${ids}`,
+    )
   }
 }
 

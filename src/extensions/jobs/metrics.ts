@@ -50,6 +50,11 @@ export const QUEUE_GAUGES = metricsByField(
       'gauge',
       '1 if two workers share some of their job names but not all, as during a deployment.',
     ],
+    isAlmostFull: [
+      'millrace_jobs_queue_almost_full',
+      'gauge',
+      '1 if the queue uses at least 80% of its memory or disk space. A full queue rejects new jobs.',
+    ],
     isPaused: ['millrace_jobs_queue_paused', 'gauge', '1 if the queue is paused.'],
     isStalled: [
       'millrace_jobs_queue_stalled',

@@ -342,6 +342,8 @@ export interface ValueCapability {
   setValueOffset(key: number, offset: number): void
   /** Returns the offset last passed to `setValueOffset`, or undefined if the value is no longer needed. */
   valueOffset(key: number): number | undefined
+  /** The part of the machine's charge to the disk pool that is for values which it has yet to write. Default: 0. */
+  readonly reservedBytes?: number
 }
 
 /** The result of consuming input records. It is committed in one batch with the new input position. */

@@ -92,6 +92,7 @@ it('retries the failed jobs of one error type in steps, each of which is safe to
       { error_type: 'RangeError', count: 300 },
     ],
     other: 0,
+    truncated: false,
   })
   const action = { action: 'retry', state: 'failed', error_type: 'TypeError' }
   const first = await call('POST /bulk/job-actions', action, { 'idempotency-key': 'step-1' })

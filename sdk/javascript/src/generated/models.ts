@@ -389,6 +389,8 @@ export type RunPage = {
   "runs": (Run)[]
   /** Pass this value as `cursor` to get the next page. Null on the last page. */
   "next": string | null
+  /** True if a schedule that this page covers has had older runs, which only the `__runs` topic still has. */
+  "truncated": boolean
 }
 
 /** A page of schedules. */
@@ -467,6 +469,8 @@ export type BulkJobAction = {
   "since"?: string
   /** Select only jobs that were enqueued before this RFC 3339 timestamp. */
   "until"?: string
+  /** The `selection` of a dry run with the same action and filter. It excludes the jobs that were enqueued or started to match after that dry run began. */
+  "selection"?: string
   /** The `next` value of the previous page. Omit it for the first page. */
   "cursor"?: string
 }
@@ -481,6 +485,8 @@ export type BulkJobResult = {
   "remaining": number
   /** Repeat the request with this value as `cursor`. Null when the action is complete. */
   "next": string | null
+  /** Only for a dry run. To change at most the jobs that it has counted, send its first step's value with each step of the action. */
+  "selection"?: string
 }
 
 /** A batch of jobs to enqueue atomically. */
@@ -1949,6 +1955,8 @@ export interface Operations {
       "prefix"?: string
       /** `failing` returns only schedules that are blocked or whose latest attempt failed, unless a user has paused them. `linked` returns only schedules that have dependencies or dependents. */
       "only"?: "failing" | "linked"
+      /** Return only the schedules that target this queue. */
+      "queue"?: string
     }
     body: never
     response: SchedulePage

@@ -3462,6 +3462,8 @@ export type RunPage = {
   "runs": (Run)[]
   /** Pass this value as `cursor` to get the next page. Null on the last page. */
   "next": string | null
+  /** True if a schedule that this page covers has had older runs, which only the `__runs` topic still has. */
+  "truncated": boolean
 }
 
 /** The number of jobs in each state. Finished jobs count only while the queue retains them. */
@@ -3751,7 +3753,7 @@ export type EnqueuedJobs = {
   "jobs": (EnqueuedJob)[]
 }
 
-/** The failed jobs whose error messages start alike, apart from hexadecimal IDs and numbers other than status codes. */
+/** The failed jobs whose error messages are equal, apart from hexadecimal IDs and numbers other than status and error codes. */
 export type JobErrorMessage = {
   /** The error message of the job that failed last, which is `job_id`. */
   "error": string
@@ -3781,6 +3783,8 @@ export type JobErrors = {
   "errors": (JobErrorGroup)[]
   /** The number of failed jobs that `errors` does not count. */
   "other": number
+  /** True if some failed jobs belong to none of the listed messages. */
+  "truncated": boolean
 }
 
 /** An action, and the filter that selects its jobs. Without a filter, it applies to all jobs. For `retry`, the default `state` is `failed`. */
@@ -3807,6 +3811,8 @@ export type BulkJobAction = {
   "since"?: string
   /** Select only jobs that were enqueued before this RFC 3339 timestamp. */
   "until"?: string
+  /** The `selection` of a dry run with the same action and filter. It excludes the jobs that were enqueued or started to match after that dry run began. */
+  "selection"?: string
   /** The `next` value of the previous page. Omit it for the first page. */
   "cursor"?: string
 }
@@ -3821,6 +3827,8 @@ export type BulkJobResult = {
   "remaining": number
   /** Repeat the request with this value as `cursor`. Null when the action is complete. */
   "next": string | null
+  /** Only for a dry run. To change at most the jobs that it has counted, send its first step's value with each step of the action. */
+  "selection"?: string
 }
 
 /** One attempt at a job. */
@@ -7760,6 +7768,8 @@ export interface Paths {
         "limit"?: number
         /** `failing` returns only schedules that are blocked or whose latest attempt failed, unless a user has paused them. `linked` returns only schedules that have dependencies or dependents. */
         "only"?: "failing" | "linked"
+        /** Return only the schedules that target this queue. */
+        "queue"?: string
       }; header?: never; path?: never; cookie?: never }
       requestBody?: never
       responses: {

@@ -289,6 +289,8 @@ class JobErrors:
 
     errors: list[JobErrorGroup]
     other: int
+    truncated: bool = False
+    """Whether some failed jobs belong to none of the listed messages."""
 
 
 @dataclass(frozen=True)

@@ -19,7 +19,7 @@ const STEP_TRIES_MAX = 30
 const COUNT_MS_MAX = 5_000
 
 /** The conditions that select jobs, all of which must hold. */
-export type JobFilter = Omit<BulkJobAction, 'action' | 'cursor' | 'dry_run'>
+export type JobFilter = Omit<BulkJobAction, 'action' | 'cursor' | 'dry_run' | 'selection'>
 
 /** The position of a bulk action. `total` estimates the number of jobs to scan. */
 const START = { cursor: '', changed: 0, skipped: 0, remaining: 0, total: 0 }
@@ -44,7 +44,7 @@ export function BulkJobChange({ queue, change, subject, message, ...props }: Pro
   return (
     <Action
       label={label(subject)}
-      description={`${effect} This applies to all jobs that match, on every page:`}
+      description={`${effect} This applies to all jobs that match now, on every page:`}
       {...(change === 'delete' && { variant: 'danger', confirmText: confirmationOf([queue], 'queue') })}
       permission={[
         ['read', 'queue', queue],
@@ -53,8 +53,8 @@ export function BulkJobChange({ queue, change, subject, message, ...props }: Pro
       disabledReason={
         state && !states.includes(state) ? `This applies only to jobs that are ${states.join(' or ')}.` : null
       }
-      initial={{ isCounted: false }}
-      isReady={({ isCounted }) => isCounted}
+      initial={{ selection: '' }}
+      isReady={({ selection }) => selection !== ''}
       fields={({ set }) => (
         <>
           <Properties
@@ -66,7 +66,7 @@ export function BulkJobChange({ queue, change, subject, message, ...props }: Pro
               'Deduplication ID': filter.deduplication_id,
               Contains: search,
               'Error type': errorType === '' ? 'None' : errorType,
-              'Error message': message && `${message} (numbers and IDs may differ)`,
+              'Error message': message && `${message} (IDs and quantities may differ)`,
               'Error fingerprint': filter.error_fingerprint,
               'Enqueued from': since && <Time value={since} />,
               'Enqueued until': until && <Time value={until} />,
@@ -75,13 +75,15 @@ export function BulkJobChange({ queue, change, subject, message, ...props }: Pro
           <MatchCount
             queue={queue}
             action={{ action: change, ...filter }}
-            onCounted={() => set({ isCounted: true })}
+            onCounted={(selection) => set({ selection })}
           />
           <ProgressBar progress={progress} />
         </>
       )}
       command={() => commandOf(queue, change, filter)}
-      submit={(_, header) => runSteps(queue, { action: change, ...filter }, header, progress)}
+      submit={({ selection }, header) =>
+        runSteps(queue, { action: change, ...filter, selection }, header, progress)
+      }
       success={success}
       result={({ changed, skipped }) => (
         <Notice tone={changed > 0 ? 'good' : 'info'} title={`${formatCount(changed, 'job')} changed`}>
@@ -109,7 +111,8 @@ function commandOf(queue: string, change: JobChangeName, { id, ...filter }: JobF
 interface CountProps {
   readonly queue: string
   readonly action: BulkJobAction
-  readonly onCounted: () => void
+  /** Receives the value that limits the action to the counted jobs. */
+  readonly onCounted: (selection: string) => void
 }
 
 /** The number of jobs that a bulk action would change, from a dry run. */
@@ -117,10 +120,8 @@ function MatchCount({ queue, action, onCounted }: CountProps) {
   const query = useQuery([queue, action], (signal) => countMatches(queue, action, signal), {
     refreshMs: null,
   })
-  const isCounted = query.data !== undefined
-  useLayoutEffect(() => {
-    if (isCounted) onCounted()
-  }, [isCounted])
+  const selection = query.data?.selection ?? ''
+  useLayoutEffect(() => onCounted(selection), [selection])
   return (
     <Loaded query={query}>
       {({ count, isComplete }) => (
@@ -133,6 +134,7 @@ function MatchCount({ queue, action, onCounted }: CountProps) {
 async function countMatches(queue: string, action: BulkJobAction, signal: AbortSignal) {
   const endMs = performance.now() + COUNT_MS_MAX
   let count = 0
+  let selection: string | undefined
   let cursor: string | null = ''
   while (cursor !== null && performance.now() < endMs) {
     const body: BulkJobAction = { ...action, dry_run: true, cursor }
@@ -142,9 +144,10 @@ async function countMatches(queue: string, action: BulkJobAction, signal: AbortS
       signal,
     })
     count += data.changed
+    selection ??= data.selection
     cursor = data.next
   }
-  return { data: { count, isComplete: cursor === null } }
+  return { data: { count, selection, isComplete: cursor === null } }
 }
 
 function ProgressBar({ progress }: { readonly progress: Progress }) {

@@ -89,13 +89,13 @@ function ErrorMessages({ queue, group }: { readonly queue: string; readonly grou
             >
               {formatNumber(count)}
             </a>{' '}
-            × <a href={href(['queues', queue, id])}>{error.slice(0, PREVIEW_LENGTH) || id}</a>
+            × <a href={href(['queues', queue, id])}>{abbreviate(error) || id}</a>
           </span>
           <BulkJobChange
             queue={queue}
             change="retry"
             filter={{ ...nameFilter(), state: 'failed', error_fingerprint: fingerprint }}
-            message={error.slice(0, PREVIEW_LENGTH)}
+            message={error}
             subject="these"
           />
         </div>
@@ -103,6 +103,12 @@ function ErrorMessages({ queue, group }: { readonly queue: string; readonly grou
       {otherCount > 0 && <div class="muted">{formatCount(otherCount, 'job')} with other messages</div>}
     </>
   )
+}
+
+/** Keeps the end of a long message too, because that often has the cause. */
+function abbreviate(error: string): string {
+  const half = PREVIEW_LENGTH / 2
+  return error.length <= PREVIEW_LENGTH ? error : `${error.slice(0, half)} … ${error.slice(-half)}`
 }
 
 interface ListProps {

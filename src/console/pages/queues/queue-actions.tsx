@@ -3,9 +3,11 @@ import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { confirmationOf, formatCount } from '../../lib/format.ts'
 import { navigate, route } from '../../lib/router.ts'
+import { useQuery } from '../../lib/use-query.ts'
 import { precondition, type Saved } from '../../lib/versions.ts'
 import { Action } from '../../ui/action.tsx'
 import { TextField } from '../../ui/fields.tsx'
+import { Notice } from '../../ui/status.tsx'
 import {
   applyTexts,
   DURATION,
@@ -196,6 +198,25 @@ export function PauseQueue({ queue: { name, status } }: { readonly queue: Queue 
   )
 }
 
+/** Warns about the schedules that enqueue their jobs in these queues. */
+function TargetingSchedules({ queues }: { readonly queues: readonly string[] }) {
+  const load = async (signal: AbortSignal) => {
+    const ids: string[] = []
+    for (const queue of queues) {
+      const { data } = await api.GET('/v1/schedules', { params: { query: { queue, limit: 10 } }, signal })
+      ids.push(...data.schedules.map(({ id }) => id), ...(data.next === null ? [] : ['…']))
+    }
+    return { data: ids }
+  }
+  const { data: ids = [], error } = useQuery(queues, load, { refreshMs: null })
+  if (error) return <Notice tone="warning" title="The schedules that use this queue could not be checked" />
+  return ids.length === 0 ? null : (
+    <Notice tone="warning" title="These schedules will be blocked, because they enqueue jobs here">
+      {ids.join(', ')}
+    </Notice>
+  )
+}
+
 /** The button that deletes queues with their jobs. */
 export function DeleteQueues({ names }: { readonly names: readonly string[] }) {
   const subject = names.length === 1 ? names[0]! : formatCount(names.length, 'queue')
@@ -207,6 +228,7 @@ export function DeleteQueues({ names }: { readonly names: readonly string[] }) {
       variant="danger"
       confirmText={confirmationOf(names, 'queue')}
       permission={names.map((name) => ['delete', 'queue', name] as const)}
+      fields={() => <TargetingSchedules queues={names} />}
       command={() => cliCommand('queue delete', names)}
       submit={(_, _header, sendEach) =>
         sendEach(names, (queue, header) =>

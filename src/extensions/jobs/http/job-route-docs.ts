@@ -147,13 +147,14 @@ export const JOB_ROUTE_DOCS = {
           },
         ],
         other: 0,
+        truncated: false,
       },
     },
   },
   changeJobs: {
     summary: 'Retry, cancel, promote or delete jobs in bulk',
     description:
-      'Runs one step of a bulk action, which changes up to 500 jobs. Deletion starts with the newest job, and the other actions with the oldest. Repeat the request with `cursor` until `next` is null. Jobs that are enqueued after the first step are not affected. You need `read` on the queue, and also `delete` to delete jobs or `write` for the other actions. With only `deduplication_id` and `state` as the filter, the action is atomic and needs no `read`.',
+      'Runs one step of a bulk action, which changes up to 500 jobs. Deletion starts with the newest job, and the other actions with the oldest. Repeat the request with `cursor` until `next` is null. Jobs that are enqueued after the first step are not affected. To change no more than you have confirmed, send a dry run first, and then pass its `selection`. You need `read` on the queue, and also `delete` to delete jobs or `write` for the other actions. With only `deduplication_id` and `state` as the filter, the action is atomic and needs no `read`.',
     example: {
       parameters: OF_QUEUE,
       request: { action: 'retry', state: 'failed', error_type: 'TypeError' },

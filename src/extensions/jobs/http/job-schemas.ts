@@ -281,6 +281,13 @@ export const BULK_ACTION_SCHEMA = exactObject('BulkJobAction', {
       'If true, nothing changes, and `changed` counts the selected jobs whose state allows the action.',
     ),
     ...JOB_FILTER,
+    selection: withRequirement(
+      string(
+        'The `selection` of a dry run with the same action and filter. It excludes the jobs that were enqueued or started to match after that dry run began.',
+        { pattern: '^[0-9]{1,14}-[0-9]{1,14}$' },
+      ),
+      'be the `selection` value of a dry run',
+    ),
     cursor: JOB_CURSOR,
   },
   required: ['action'],
@@ -295,12 +302,16 @@ export const BULK_RESULT_SCHEMA = object('BulkJobResult', {
       'The number of jobs, in any state, that later steps will scan. A dry run does not count them.',
     ),
     next: nullableString('Repeat the request with this value as `cursor`. Null when the action is complete.'),
+    selection: string(
+      "Only for a dry run. To change at most the jobs that it has counted, send its first step's value with each step of the action.",
+    ),
   },
+  required: ['changed', 'skipped', 'remaining', 'next'],
 })
 
 const ERROR_MESSAGE = object('JobErrorMessage', {
   description:
-    'The failed jobs whose error messages start alike, apart from hexadecimal IDs and numbers other than status codes.',
+    'The failed jobs whose error messages are equal, apart from hexadecimal IDs and numbers other than status and error codes.',
   properties: {
     error: string('The error message of the job that failed last, which is `job_id`.'),
     count: nonNegativeInteger('The number of failed jobs.'),
@@ -329,6 +340,7 @@ export const JOB_ERRORS_SCHEMA = object('JobErrors', {
   properties: {
     errors: arrayOf(ERROR_GROUP, 'The 20 most frequent classes among the last 10,000 failed jobs.'),
     other: nonNegativeInteger('The number of failed jobs that `errors` does not count.'),
+    truncated: boolean('True if some failed jobs belong to none of the listed messages.'),
   },
 })
 

@@ -37,7 +37,7 @@ const SLICE_BYTES = 64 * 1024
 /** Larger than every job number. */
 const NUMBER_END = 2 ** 46
 
-type Filter = FieldsOf<typeof JOB_FILTER> & { readonly cursor: string }
+type Filter = FieldsOf<typeof JOB_FILTER> & { readonly cursor: string; readonly selection?: string }
 
 const STATES_OF_ACTION: Record<JobAction, readonly JobState[]> = {
   retry: ['failed', 'cancelled'],
@@ -88,15 +88,19 @@ const changeJobs = defineRoute('POST', '/v1/queues/:queue/job-actions', {
     // An application has cancelled its jobs on purpose, so they run again only if the filter names them.
     const { action, state = action === 'retry' ? 'failed' : undefined } = body
     // A job is deleted after its dependents, so that they do not fail. It is retried before them.
-    const options = { limit: STEP_JOBS, isOldestFirst: action !== 'delete' }
+    const options = {
+      limit: STEP_JOBS,
+      isOldestFirst: action !== 'delete',
+      dependsOnAttempts: action === 'promote',
+    }
     const [, before] = parseCursor(body.cursor)
     const lookup = isLookup(body)
       ? { deduplicationId: body.deduplication_id!, name: body.name, before }
       : undefined
-    const { jobs, next, end } =
+    const { jobs, next, end, selection } =
       lookup === undefined
         ? await findJobs(queues, request, { ...body, ...(state && { state }) }, options)
-        : { jobs: [], next: null, end: 0 }
+        : { jobs: [], next: null, end: 0, selection: '' }
     if (body.dry_run) {
       const changed = jobs.filter(({ job }) => STATES_OF_ACTION[action].includes(job.state)).length
       return jsonResponse(200, {
@@ -104,6 +108,7 @@ const changeJobs = defineRoute('POST', '/v1/queues/:queue/job-actions', {
         skipped: jobs.length - changed,
         remaining: 0,
         next: toCursor({ next, end }),
+        selection,
       })
     }
     const ids = jobs.map(({ job }) => job.id)
@@ -153,7 +158,9 @@ const listJobErrors = defineRoute('GET', '/v1/queues/:queue/job-errors', {
         failed_at: formatTime(endedMs),
       }
     })
-    return jsonResponse(200, { errors, other: reply.failedCount - sumBy(errors, ({ count }) => count) })
+    const countOf = (groups: readonly { count: number }[]) => sumBy(groups, ({ count }) => count)
+    const truncated = countOf(errors.flatMap(({ messages }) => messages)) < reply.failedCount
+    return jsonResponse(200, { errors, other: reply.failedCount - countOf(errors), truncated })
   },
 })
 
@@ -163,16 +170,19 @@ export const SEARCH_ROUTES = { listJobs, listJobErrors, changeJobs }
 /**
  * Scans a queue in steps, until it has found `limit` jobs or done the work that one request may. `next` is the
  * number of the last scanned job, and `end` is where the scan ends. It excludes jobs that are enqueued later.
+ * `selection` encodes the next job number and the time at the start of the scan.
  */
 async function findJobs(
   queues: QueueFacade,
   request: QueueRequest,
   filter: Filter,
-  options: Pick<JobScan, 'limit' | 'values' | 'isOldestFirst'>,
+  options: Pick<JobScan, 'limit' | 'values' | 'isOldestFirst' | 'dependsOnAttempts'>,
 ) {
   const { search: text, id, state, error_type: errorType, error_fingerprint: fingerprint, cursor } = filter
   const sinceMs = parseTime('since', filter.since)
   const untilMs = parseTime('until', filter.until)
+  let { selection } = filter
+  const [selectedBefore = NUMBER_END, asOfMs] = selection?.split('-').map(Number) ?? []
   const query = {
     kind: 'list-jobs',
     ...request.parameters,
@@ -185,8 +195,11 @@ async function findJobs(
     messageHash: fingerprint === undefined ? undefined : Number.parseInt(fingerprint, 16),
     sinceMs,
     untilMs,
+    asOfMs,
+    dependsOnAttempts: text !== undefined || options.dependsOnAttempts,
   } as const
   let [after, before] = parseCursor(cursor)
+  before = Math.min(before, selectedBefore)
   const jobs: StoredJob[] = []
   let bytes = 0
   for (let stepCount = 1; ; stepCount++) {
@@ -199,13 +212,14 @@ async function findJobs(
     bytes += sumBy(matches, lengthOf)
     const next = matches.length > freeCount ? jobNumberOfId(jobs.at(-1)!.job.id) : page.next
     before = Math.min(before, page.newest + 1)
+    selection ??= `${page.newest + 1}-${Math.floor(page.wallMs ?? NUMBER_END)}`
     if (
       next === null ||
       jobs.length === options.limit ||
       bytes >= SCAN_BYTES_MAX / 2 ||
       stepCount === STEPS_MAX
     )
-      return { jobs, next, end: options.isOldestFirst ? before : after }
+      return { jobs, next, end: options.isOldestFirst ? before : after, selection }
     if (options.isOldestFirst) after = next
     else before = next
     await request.traffic?.nextSlice(SLICE_BYTES)

@@ -18,7 +18,7 @@ export interface AttemptValue {
 const ROW_BYTES = 24
 const KEY = allocateRows(7)
 /** The memory of a row, including the unused space in its block. */
-const VALUE_MEMORY_BYTES = 26
+export const VALUE_MEMORY_BYTES = 26
 
 /** Encodes values as consecutive rows, for an event. */
 export function encodeAttemptValues(values: readonly AttemptValue[]): Buffer {

@@ -1,27 +1,26 @@
-import { beforeEach, expect, it } from 'vitest'
+import { beforeEach, describe, expect, it } from 'vitest'
 import {
   change,
   counts,
   enqueue,
+  enqueueCommand,
   fixture,
   many,
   put,
   queue,
   replyOf,
   report,
+  scan,
   show,
   startQueue,
   take,
 } from '../../../../test/support/fixtures/queue-fixture.ts'
+import { MemoryBudget, ONE_REPLICA } from '../../../state-machine/service/memory-budget.ts'
 import type { JobReport } from './job-commands.ts'
-import { HANDLED_STAGE_LEVEL } from './job-row.ts'
 
 const WEEK_MS = 7 * 86_400_000
 
-beforeEach(() => {
-  startQueue()
-  fixture.context = { featureLevel: HANDLED_STAGE_LEVEL }
-})
+beforeEach(() => startQueue())
 
 function fail(count: number, fields: Partial<JobReport> = {}) {
   const ids = enqueue(...many(count))
@@ -81,4 +80,58 @@ it('keeps a handled failure while a broker of the previous release may have to r
   fail(1, { isHandled: true })
   skip(WEEK_MS)
   expect(counts().failed).toBe(1)
+})
+
+describe.each([
+  ['memory', 600_000, 2 ** 30],
+  ['disk space', 2 ** 30, 1_500_000],
+])('a queue whose jobs all fail after they have filled its %s', (_pool, totalBytes, storageBytes) => {
+  const ERROR = { error: 'refused '.repeat(100), errorStack: 'at send '.repeat(500), progress: 5 }
+  const config = {
+    totalBytes: () => totalBytes,
+    storageBytes: () => storageBytes,
+    fraction: () => 1,
+    userPercent: () => 50,
+    resourcePercent: () => 80,
+  }
+  const add = (name: string, count: number) =>
+    fixture.execute({ ...enqueueCommand(...many(count, { group: `g${count}` })), queue: name })
+  const warned = () => [...fixture.jobs.machine.healthWarnings()].flatMap((each) => each?.name ?? [])
+
+  it('is reported first, rejects only its own new jobs, and can be drained', () => {
+    const memory = new MemoryBudget('jobs', ONE_REPLICA, config).open()
+    startQueue(memory)
+    put({ retry: { delay_ms: 0 }, retention_jobs: 0 })
+    put({}, 'other')
+    add('other', 100)
+    expect(warned()).toEqual([])
+    let count = 0
+    for (; warned().length === 0; count += 10) expect(add(queue, 10).kind).toBe('enqueued')
+    // A short error leaves a part of its job's reserved disk space to new jobs.
+    while (counts().waiting > 0) {
+      while (add(queue, 10).kind === 'enqueued') count += 10
+      for (let jobs = take(); jobs.length > 0; jobs = take()) report('fail', jobs, ERROR)
+      if (add(queue, 10).kind === 'enqueued') count += 10
+    }
+    fixture.pass(10_000)
+
+    expect(counts().failed).toBe(count)
+    expect(add(queue, 10)).toMatchObject({
+      reason: 'too-many-jobs',
+      detail: expect.stringContaining(`retry or delete its failed jobs (${count})`),
+    })
+    expect(warned()).toEqual([queue])
+    expect(fixture.samples('millrace_jobs_queue_almost_full').map(({ value }) => value)).toEqual([1, 0])
+    expect(add('other', 50).kind).toBe('enqueued')
+    expect(memory.disk.usedBytes).toBeLessThan(storageBytes / 2)
+
+    for (let jobs = scan({ state: 'failed' }).jobs; jobs.length > 0; jobs = scan({ state: 'failed' }).jobs)
+      for (const { job } of jobs) expect(change('retry', job.id).kind).toBe('job-changed')
+    for (let jobs = take(); jobs.length > 0; jobs = take()) report('complete', jobs)
+    fixture.pass(20_000)
+    expect([warned(), add(queue, 10).kind]).toEqual([[], 'enqueued'])
+    for (const name of [queue, 'other']) fixture.execute({ kind: 'delete-queue', queue: name })
+    const { reservedBytes } = fixture.jobs.machine.values
+    expect([memory.state.usedBytes, memory.disk.usedBytes, reservedBytes]).toEqual([0, 0, 0])
+  })
 })

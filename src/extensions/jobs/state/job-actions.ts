@@ -33,7 +33,7 @@ const ACTIONS: Record<JobAction, (job: Job, changes: JobChanges) => string | nul
     const { groups, dependencies } = changes.queue.jobs
     if (groups.isNew(job.group) && groups.size >= GROUPS_MAX)
       return `at most ${GROUPS_MAX} groups can have unfinished jobs`
-    if (groups.isNew(job.group) && changes.queue.isFull())
+    if (groups.isNew(job.group) && !changes.queue.canGrow())
       return 'the queue is too full for another group: wait for workers to finish jobs, or delete jobs'
     if (job.isSuperseded)
       return 'a later job was debounced with its deduplication ID, and has a newer payload'
@@ -50,6 +50,7 @@ const ACTIONS: Record<JobAction, (job: Job, changes: JobChanges) => string | nul
       return 'its schedule allows no overlap, and has an unfinished job: wait for that job, or cancel it'
     const upstream = dependencyState(dependencies.dependenciesOf(job.number), changes)
     if (upstream.reason !== undefined) return `it cannot start, because ${upstream.reason}`
+    changes.queue.stats.lastRetryMs = changes.wallMs
     const retried = availableIn({ ...job, attempt: 0, stallCount: 0 }, 0, changes.wallMs)
     changes.set(upstream.state === 'blocked' ? { ...retried, stage: 'blocked' } : retried)
     return null

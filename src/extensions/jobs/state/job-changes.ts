@@ -1,5 +1,5 @@
 import type { ServiceContext, ValueWrite } from '../../../state-machine/service/service-machine.ts'
-import { type AttemptValue, encodeAttemptValues } from './attempt-index.ts'
+import { type AttemptValue, encodeAttemptValues, VALUE_MEMORY_BYTES } from './attempt-index.ts'
 import type { JobDependencies } from './dependencies/dependency-index.ts'
 import type { JobTimer } from './job-commands.ts'
 import type { JobDecision } from './job-decision.ts'
@@ -52,6 +52,7 @@ export class JobChanges {
   readonly #dependencies: JobDependencies[] = []
   /** Jobs that were leased together mostly end with equal records, which are then encoded once. */
   #lastRecord: EncodedRecord | null = null
+  #storedBytes = 0
 
   constructor(queue: Queue, context: ServiceContext) {
     this.queue = queue
@@ -61,6 +62,11 @@ export class JobChanges {
 
   get size(): number {
     return this.#jobs.size
+  }
+
+  /** Returns whether the histories of the jobs must stop growing. The values of this step count too. */
+  isFull(): boolean {
+    return this.queue.isFull(this.#attempts.length * VALUE_MEMORY_BYTES, this.#storedBytes)
   }
 
   get(number: number): Job | undefined {
@@ -121,6 +127,11 @@ export class JobChanges {
     jobs.names.get(nameId).totals[outcome]++
   }
 
+  dependenciesOf(number: number): readonly number[] {
+    const changed = this.#dependencies.findLast(([dependent]) => dependent === number)
+    return changed?.[1] ?? this.queue.jobs.dependencies.dependenciesOf(number)
+  }
+
   setDependencies(dependent: number, dependencies: readonly number[]): void {
     this.#dependencies.push([dependent, dependencies])
   }
@@ -159,13 +170,13 @@ export class JobChanges {
     this.store(recordKey(job, 0), last.header + result, error)
     if (job.isScheduled) this.#runErrors.set(job.number, error?.error)
     if (job.sequence >= HISTORY_ATTEMPTS_MAX) this.#removeRecord(job, HISTORY_ATTEMPTS_MAX)
-    if (job.sequence > 0 && queue.isFull()) this.#removeRecord(job, 1)
+    if (job.sequence > 0 && this.isFull()) this.#removeRecord(job, 1)
     return { ...job, sequence: nextSequence(job) }
   }
 
   #encodeRecord(record: AttemptRecord): string {
     const header = encodeValue(record)
-    return header.length > SHORT_RECORD_LENGTH && this.queue.isFull() ? encodeValue(shorten(record)) : header
+    return header.length > SHORT_RECORD_LENGTH && this.isFull() ? encodeValue(shorten(record)) : header
   }
 
   #removeRecord(job: Job, age: number): void {
@@ -177,7 +188,9 @@ export class JobChanges {
   store(key: number, text: string, error: AttemptError | null = null): void {
     const errorHash = error === null ? 0 : this.queue.hasher.errorType(error.errorType)
     const messageHash = error === null ? 0 : this.queue.hasher.errorMessage(error.errorType, error.error)
-    this.#attempts.push({ key, offset: 0, bytes: Buffer.byteLength(text), errorHash, messageHash })
+    const bytes = Buffer.byteLength(text)
+    this.#storedBytes += bytes
+    this.#attempts.push({ key, offset: 0, bytes, errorHash, messageHash })
     if (text !== '') this.values.push({ key, text })
   }
 

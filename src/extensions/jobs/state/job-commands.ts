@@ -197,6 +197,10 @@ export interface JobScan {
   /** Bounds the enqueue time. `untilMs` is exclusive. */
   readonly sinceMs?: number | undefined
   readonly untilMs?: number | undefined
+  /** Excludes the jobs that may have started to match after this time. See `mayMatchSince`. */
+  readonly asOfMs?: number | undefined
+  /** Whether the caller filters by something else that an attempt can change, such as the text of an error. */
+  readonly dependsOnAttempts?: boolean | undefined
   readonly id?: string | undefined
   readonly name?: string | undefined
   readonly deduplicationId?: string | undefined
@@ -352,13 +356,15 @@ export type JobReply =
   | ({ readonly kind: 'job'; readonly attempts: readonly StoredAttempt[] } & StoredJob)
   /**
    * The reply to `list-jobs`. `next` is the number of the last scanned job, or null if the scan is complete.
-   * `newest` is the highest job number in the queue.
+   * `newest` is the highest job number in the queue, and `wallMs` the time of the scan.
    */
   | {
       readonly kind: 'jobs'
       readonly jobs: readonly StoredJob[]
       readonly next: number | null
       readonly newest: number
+      /** A leader of release 0.1.0 omits it. */
+      readonly wallMs?: number
     }
   /** The reply to `list-errors`: the failed jobs by error type. A message has the job that failed last with it. */
   | {

@@ -17,7 +17,7 @@ import {
   STATE_OF_STAGE,
   TAG_COUNT,
 } from './job-row.ts'
-import { HASH_BYTES, JOB_BYTES } from './job-table.ts'
+import { FIRST_RECORD_BYTES, HASH_BYTES, JOB_BYTES } from './job-table.ts'
 import { encodeValue, payloadKey } from './job-values.ts'
 import { GROUP_BYTES, GROUPS_MAX } from './limits/job-groups.ts'
 import {
@@ -102,7 +102,7 @@ class EnqueueBatch {
     }
     const dependsOn = newJob.dependsOn?.length ? resolveIds(newJob.dependsOn, ids, changes) : undefined
     if (typeof dependsOn === 'string') return jobRejection('invalid-dependency', dependsOn)
-    const text = payloadText(newJob, dependsOn)
+    const text = payloadText(newJob, holder && !isRunning(holder) ? this.#dependenciesOf(holder) : dependsOn)
     const number = this.#firstNumber + index
     const fresh = createJob(queue, newJob, { number, nameId, hash, text, texts }, this.#context)
     const job = holder ? debounce(fresh, holder) : fresh
@@ -116,6 +116,15 @@ class EnqueueBatch {
     if (id !== undefined) this.#addedById.set(`${nameId} ${id}`, [job])
     ids.push(jobIdOf(job))
     return null
+  }
+
+  /** Returns the IDs of a job's dependencies, oldest first, for the job that replaces it. */
+  #dependenciesOf({ number }: Job): string[] | undefined {
+    const jobs = this.changes
+      .dependenciesOf(number)
+      .toSorted((a, b) => a - b)
+      .flatMap((each) => this.changes.get(each) ?? [])
+    return jobs.length === 0 ? undefined : jobs.map(jobIdOf)
   }
 
   /** Takes a new job's deduplication ID from the older jobs, except for the running one that the new job follows. */
@@ -282,10 +291,14 @@ function capacityRejection(
   }
   const rowBytes = sumBy(added, ({ hash }) => (hash === null ? JOB_BYTES : JOB_BYTES + HASH_BYTES))
   const reason =
-    store.memoryOf(stored).rejection(rowBytes + newGroups.size * GROUP_BYTES + otherBytes) ??
-    store.diskOf(stored).rejection(sumBy(added, (job) => job.payloadBytes))
+    store
+      .memoryOf(stored)
+      .rejection(rowBytes + newGroups.size * GROUP_BYTES + otherBytes + jobs.lastErrorBytes) ??
+    store.diskOf(stored).rejection(sumBy(added, (job) => job.payloadBytes + FIRST_RECORD_BYTES))
   if (reason === null) return null
   const windowAdvice = queue.rates.group_rate_limit ? ' or the window of its group_rate_limit' : ''
-  const detail = `cannot add jobs to queue ${stored.name}: ${reason}: wait for workers to finish jobs, or shorten the queue's retention${windowAdvice}`
+  const { failed } = jobs.countsByState()
+  const failedAdvice = failed === 0 ? '' : `retry or delete its failed jobs (${failed}), `
+  const detail = `cannot add jobs to queue ${stored.name}: ${reason}: ${failedAdvice}wait for workers to finish jobs, or shorten the queue's retention${windowAdvice}`
   return jobRejection('too-many-jobs', detail)
 }

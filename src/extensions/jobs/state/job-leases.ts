@@ -208,7 +208,7 @@ export class JobLeases {
   /** Replaces the progress of the running attempt, unless the queue has no space for it. */
   #storeProgress(changes: JobChanges, job: Job, { action, progress, log }: JobReport): void {
     if (action === 'release' || (progress === undefined && log === undefined)) return
-    if (!changes.queue.isFull()) changes.store(progressKey(job, 0), encodeValue({ progress, log }))
+    if (!changes.isFull()) changes.store(progressKey(job, 0), encodeValue({ progress, log }))
   }
 
   #renew(changes: JobChanges, job: Job, lease: Lease, context: ServiceContext): ReportStatus {

@@ -209,6 +209,10 @@ export class JobMachine implements ServiceMachine<Command, QueueEvent, JobReply,
     for (const { stored } of [...this.#store.from()]) yield [stored.name, queueDenialReason(stored, denialOf)]
   }
 
+  healthWarnings() {
+    return this.#monitor.healthWarnings()
+  }
+
   samples(metric: string, time: ScrapeTime): Iterable<ServiceSample> {
     return this.#monitor.samples(metric, time)
   }

@@ -2,7 +2,7 @@ import { groupBy } from '../../../base/collections.ts'
 import type { ServiceContext } from '../../../state-machine/service/service-machine.ts'
 import { revisionOf } from './deduplication.ts'
 import type { JobReply, JobScan, JobSummary, StoredAttempt, StoredJob } from './job-commands.ts'
-import { isFinished, type Job, jobIdOf, LAST_STATE_OF_STAGE } from './job-row.ts'
+import { isFinished, isRunning, type Job, jobIdOf, LAST_STATE_OF_STAGE } from './job-row.ts'
 import { HISTORY_ATTEMPTS_MAX, jobNumberOfKey, payloadKey, progressKey, recordKey } from './job-values.ts'
 import type { Queue } from './queue-store.ts'
 
@@ -60,6 +60,7 @@ export function scanJobs(
     if (errorHash !== undefined && record?.errorHash !== errorHash) return ++visitCount < ERROR_LOOKUPS_MAX
     if (messageHash !== undefined && (!record?.errorHash || record.messageHash !== messageHash))
       return ++visitCount < ERROR_LOOKUPS_MAX
+    if (mayMatchSince(queue, job, query, wallMs)) return ++visitCount < ERROR_LOOKUPS_MAX
     const found = { job: summarize(queue, job, unhandled), revision: revisionOf(job, wallMs) }
     if (values === undefined) return jobs.push(found) < limit
     const isNeeded = record !== undefined && (record.errorHash !== 0 || values === 'results')
@@ -70,7 +71,25 @@ export function scanJobs(
       bytes < SCAN_BYTES_MAX
     )
   })
-  return { kind: 'jobs', jobs, next, newest: table.newestNumber() }
+  return { kind: 'jobs', jobs, next, newest: table.newestNumber(), wallMs }
+}
+
+/** Returns whether a job has changed since a scan's `asOfMs`, in a way that can have made it match. */
+function mayMatchSince({ leases, stats }: Queue, job: Job, query: JobScan, wallMs: number): boolean {
+  const { asOfMs, state, errorType, messageHash, dependsOnAttempts } = query
+  if (asOfMs === undefined) return false
+  // A time in the future is from a clock that was ahead, so it says nothing about the order.
+  const isLater = (ms: number) => ms > asOfMs && ms <= wallMs
+  if (isLater(job.enqueuedMs)) return true
+  // Without these filters, only a retry makes a job match: the job can then be cancelled again.
+  if (
+    !dependsOnAttempts &&
+    (state ?? errorType ?? messageHash) === undefined &&
+    !isLater(Math.floor(stats.lastRetryMs))
+  )
+    return false
+  if (isRunning(job)) return isLater(Math.floor(leases.get(jobIdOf(job))!.startedMs ?? 0))
+  return isLater(isFinished(job) || job.stage === 'waiting' ? job.atMs : job.atMs - job.delayMs)
 }
 
 /** Like `JobTable.scan`, but uses an index if the query has an ID or a deduplication ID. */

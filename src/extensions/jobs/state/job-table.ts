@@ -1,5 +1,5 @@
 import { addTo, getOrCreate, isSameList, sumBy } from '../../../base/collections.ts'
-import { AttemptIndex } from './attempt-index.ts'
+import { AttemptIndex, VALUE_MEMORY_BYTES } from './attempt-index.ts'
 import { DEPENDENCY_BYTES, DependencyIndex } from './dependencies/dependency-index.ts'
 import { JOB_STATES, type JobScan, type JobState } from './job-commands.ts'
 import {
@@ -31,6 +31,8 @@ import { type TextEntry, TextTable } from './text-table.ts'
 export const JOB_BYTES = ROW_BYTES + 23
 /** The additional memory of a job with a deduplication ID. */
 export const HASH_BYTES = 13
+/** The disk space that a job reserves until it has the record of an attempt. A shortened record fits in it. */
+export const FIRST_RECORD_BYTES = 450
 /** The memory of one entry in a map of counts. */
 const COUNT_BYTES = 40
 const PRIORITY_MAX = 9
@@ -96,27 +98,43 @@ export class JobTable {
   readonly busySchedules = new Map<number, number>()
   #rowBytes = 0
   #payloadBytes = 0
+  #unattemptedCount = 0
+  /** The number of failed and unfinished jobs that have the record of an attempt. */
+  #unsuccessfulCount = 0
 
   /** The number of rows, including those that clients do not see. */
   get size(): number {
     return sumBy(this.#counts, (count) => count)
   }
 
+  /**
+   * The memory for the last error of each job that has not succeeded. A job was admitted without it, and stores it even
+   * in a full queue. It therefore counts only against this queue, so that an outage does not stop the other queues.
+   */
+  get lastErrorBytes(): number {
+    return Math.min(this.attempts.memoryBytes, this.#unsuccessfulCount * VALUE_MEMORY_BYTES)
+  }
+
+  /** The memory that the queue's owner is charged, which excludes `lastErrorBytes`. */
   get memoryBytes(): number {
     return (
       this.#rowBytes +
       this.names.memoryBytes +
       this.retries.memoryBytes +
-      this.attempts.memoryBytes +
+      (this.attempts.memoryBytes - this.lastErrorBytes) +
       this.dependencies.size * DEPENDENCY_BYTES +
       this.groups.size * GROUP_BYTES +
       (this.#waitingBySecond.size + this.busySchedules.size) * COUNT_BYTES
     )
   }
 
-  /** The size of all payloads and attempts on disk. */
+  /** The size of all payloads and attempts on disk, and the space that jobs have reserved. */
   get diskBytes(): number {
-    return this.#payloadBytes + this.attempts.diskBytes
+    return this.#payloadBytes + this.attempts.diskBytes + this.reservedDiskBytes
+  }
+
+  get reservedDiskBytes(): number {
+    return this.#unattemptedCount * FIRST_RECORD_BYTES
   }
 
   /** Returns when the oldest waiting job became available, rounded down to a second, or else infinity. */
@@ -330,6 +348,8 @@ export class JobTable {
     if (job.retryId > 0) this.retries.get(job.retryId).rowCount += sign
     this.#rowBytes += sign * (job.hash === null ? JOB_BYTES : JOB_BYTES + HASH_BYTES)
     this.#payloadBytes += sign * job.payloadBytes
+    if (job.sequence === 0) this.#unattemptedCount += isFinished(job) ? 0 : sign
+    else if (!isFinished(job) || STATE_OF_STAGE[job.stage] === 'failed') this.#unsuccessfulCount += sign
     this.groups.tally(job, sign)
     if (job.stage !== 'waiting') return
     addTo(this.#waitingBySecond, Math.floor(job.atMs / 1_000), sign)

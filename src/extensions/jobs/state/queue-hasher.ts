@@ -1,9 +1,25 @@
 import { type HashSecret, keyHash } from '../../../base/rate/key-hash.ts'
 import type { DeduplicationHash } from './job-row.ts'
 
-/** Matches a status code, which it captures, or a number or hexadecimal ID. The lookbehind keeps the search linear. */
-const NUMBER_OR_ID = /((?:status|code|http)\W{1,3}\d{3}\b)|(?<![\da-f-])[a-f-]*\d[\da-f-]*/gi
-const HASHED_MESSAGE_LENGTH = 200
+const CODE_WORDS = 'status|code|http|error|errno|exit|signal|state|reason|with|returned|responded|replied'
+/** The numbers that name the cause of an error. If in doubt, a number is one, so that a retry selects too few jobs. */
+const ERROR_CODES = [
+  // exit code 137, SQLSTATE[40P01], responded with 302
+  String.raw`(?:${CODE_WORDS.replace(/[a-z]/g, (letter) => `[${letter}${letter.toUpperCase()}]`)})\W{1,3}\d[\dA-Z.]{0,5}(?![\w:-])`,
+  // The failures of HTTP and SMTP: 503, 550-5.1.1
+  String.raw`(?<![\w./#-])[45]\d\d(?:[ -][45]\.\d\.\d+|(?![\w-]|\.\d| ?ms))`,
+  // ORA-00060, E11000
+  String.raw`(?<![\w-])[A-Z]{1,5}-?\d{3,5}(?![\w-])`,
+  // 1213 Deadlock, (1062, 'Duplicate entry')
+  String.raw`(?:^|[([])\d{2,5}(?![\w.-])`,
+]
+/** Matches an error code, which it captures, or a number or hexadecimal ID. The lookbehind keeps the search linear. */
+const NUMBER_OR_ID = new RegExp(
+  String.raw`(${ERROR_CODES.join('|')})|(?<![\da-fA-F-])[a-fA-F-]*\d[\da-fA-F-]*`,
+  'g',
+)
+/** The rest of a message is hashed as it is, which bounds the time for a batch of reports. */
+const NORMALIZED_MESSAGE_LENGTH = 1_000
 
 /**
  * Hashes the strings that a queue's fixed-size rows refer to. A client cannot construct a collision, because
@@ -33,11 +49,10 @@ export class QueueHasher {
     return this.#word(type, 0) || 1
   }
 
-  /** Returns 32 bits, which are equal for errors of one type whose messages differ only in numbers and IDs. */
+  /** Returns 32 bits, which are equal for errors of one type whose messages differ only in IDs and quantities. */
   errorMessage(type = '', message = ''): number {
-    // The second cut comes last, so that the length of an ID does not move it.
-    const text = message.slice(0, 2 * HASHED_MESSAGE_LENGTH).replace(NUMBER_OR_ID, '$1')
-    return this.#word(`${type}\0${text.slice(0, HASHED_MESSAGE_LENGTH)}`, 0) >>> 0
+    const start = message.slice(0, NORMALIZED_MESSAGE_LENGTH).replace(NUMBER_OR_ID, '$1')
+    return this.#word(`${type}\0${start}${message.slice(NORMALIZED_MESSAGE_LENGTH)}`, 0) >>> 0
   }
 
   #word(text: string, index: number): number {

@@ -1,4 +1,5 @@
 import { sumBy } from '../../../base/collections.ts'
+import type { ResourceCondition, ResourceWarning } from '../../../model/broker/health-report.ts'
 import type { ScrapeTime, ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
 import { JOB_COUNTERS, JOB_HISTOGRAMS, JOBS_BY_NAME_METRIC, NAME_COUNTERS, QUEUE_GAUGES } from '../metrics.ts'
 import type { JobStatus } from '../run-messages.ts'
@@ -26,6 +27,16 @@ const STALL_WITHOUT_WORKERS_MS = 60_000
 const STALL_WITH_WORKERS_MS = 900_000
 /** How long a schedule's job must wait until the absence of a worker for it is more than a restart. */
 const OBSTACLE_MS = 30_000
+/** The part of its memory or disk space from which a queue has the condition `ALMOST_FULL`. */
+const ALMOST_FULL_USAGE = 0.8
+
+const ALMOST_FULL: ResourceCondition = {
+  kind: 'queue-almost-full',
+  type: 'queue',
+  label: 'job queues that are full or almost full',
+  nextStep:
+    'A full queue rejects new jobs. Run `millrace job errors QUEUE`, and retry or delete the failed jobs. Otherwise add workers, shorten the retention, or raise service.memory.bytes or service.storage.bytes.',
+}
 
 /** Computes the health and the metrics of job queues. */
 export class QueueMonitor {
@@ -118,6 +129,15 @@ export class QueueMonitor {
     }
   }
 
+  *healthWarnings(): Generator<ResourceWarning | null, void, undefined> {
+    for (const queue of [...this.#queues.from()])
+      yield this.#isAlmostFull(queue) ? { condition: ALMOST_FULL, name: queue.stored.name } : null
+  }
+
+  #isAlmostFull(queue: Queue): boolean {
+    return this.#queues.usageOf(queue) >= ALMOST_FULL_USAGE
+  }
+
   isFailing(queue: Queue, time: ScrapeTime): boolean {
     if (countRecentlyFailed(queue, time.wallMs) > 0) return true
     return queue.jobs.count('waiting') > 0 && this.statusOf(queue, time).isStalled
@@ -190,6 +210,7 @@ export class QueueMonitor {
       if (histogram) yield { labels, value: queue.stats[histogram].sum, histogram: queue.stats[histogram] }
       else if (gauge === 'hasHandlerMismatch')
         yield { labels, value: Number(haveMismatch(this.#handlersOf(queue))) }
+      else if (gauge === 'isAlmostFull') yield { labels, value: Number(this.#isAlmostFull(queue)) }
       else if (gauge) {
         const value = Number(this.statusOf(queue, time)[gauge])
         if (gauge !== 'oldestWaitingMs') yield { labels, value }

@@ -16,4 +16,6 @@ export class QueueStats {
   firstSeenMs: number | null = null
   /** The monotonic time at which an attempt last started. */
   lastStartMs: number | null = null
+  /** When an operator last retried a job, in Unix milliseconds. */
+  lastRetryMs = 0
 }

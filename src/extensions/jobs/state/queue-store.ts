@@ -104,8 +104,10 @@ export interface Queue {
   readonly leaseSlots: SlotPool
   /** The number of jobs in each of the queue's ranges of job numbers. */
   readonly ranges: Map<number, number>
-  /** Returns whether the histories of the jobs must stop growing, to save memory or disk space. */
-  isFull(): boolean
+  /** Returns whether the queue would be full with these bytes. More history would then take the space of other queues. */
+  isFull(memoryBytes: number, diskBytes: number): boolean
+  /** Returns whether the queue has the memory to run more of its jobs, even if it is full. */
+  canGrow(): boolean
   /** The highest job number that this leader has issued, or 0. A new leader starts a new range. */
   lastNumber: number
 }
@@ -125,6 +127,7 @@ export function queueBytes(stored: StoredQueue): number {
 /** The in-memory store of job queues. A queue's memory and disk space are charged to its owner. */
 export class QueueStore implements ValueCapability {
   readonly receipts: ReportReceipts
+  reservedBytes = 0
   readonly #memory: PartitionMemory
   readonly #leaseIndex: LeaseIndex
   readonly #queues = new StateMap<string, Queue>()
@@ -177,6 +180,16 @@ export class QueueStore implements ValueCapability {
     return this.#memory.disk.of(owner?.name).resource(`queue ${name}`)
   }
 
+  /** Returns how much of its memory or disk space a queue uses, whichever is more. At 1, it rejects all new jobs. */
+  usageOf({ stored, jobs }: Queue, memoryBytes = 0, diskBytes = 0): number {
+    const usage = ({ usedBytes, freeBytes }: MemoryAccount, ownBytes: number) =>
+      freeBytes <= ownBytes ? 1 : (usedBytes + ownBytes) / (usedBytes + freeBytes)
+    return Math.max(
+      usage(this.memoryOf(stored), jobs.lastErrorBytes + memoryBytes),
+      usage(this.diskOf(stored), diskBytes),
+    )
+  }
+
   /** Returns whether a queue has the disk space for a job's result. */
   canStore({ stored }: Queue, outcome: string): boolean {
     const bytes = Buffer.byteLength(outcome)
@@ -226,8 +239,8 @@ export class QueueStore implements ValueCapability {
         leaseSlots,
         ranges: new Map(),
         lastNumber: 0,
-        isFull: () =>
-          ![this.memoryOf(queue!.stored), this.diskOf(queue!.stored)].every((account) => account.canGrow(1)),
+        isFull: (memoryBytes, diskBytes) => this.usageOf(queue!, memoryBytes, diskBytes) === 1,
+        canGrow: () => this.memoryOf(queue!.stored).canGrow(1),
       }
       this.#queues.set(stored.name, queue)
       this.#names.add(stored.name)
@@ -256,6 +269,7 @@ export class QueueStore implements ValueCapability {
   #charge(queue: Queue, sign: 1 | -1): void {
     this.memoryOf(queue.stored).add(sign * (queueBytes(queue.stored) + jobBytesOf(queue)))
     this.diskOf(queue.stored).add(sign * queue.jobs.diskBytes)
+    this.reservedBytes += sign * queue.jobs.reservedDiskBytes
   }
 
   /** Changes a queue if it exists, and charges the difference to its owner. */
@@ -263,10 +277,11 @@ export class QueueStore implements ValueCapability {
     const queue = this.get(name)
     if (queue === undefined) return
     const memoryBytes = jobBytesOf(queue)
-    const diskBytes = queue.jobs.diskBytes
+    const { diskBytes, reservedDiskBytes } = queue.jobs
     change(queue)
     this.memoryOf(queue.stored).add(jobBytesOf(queue) - memoryBytes)
     this.diskOf(queue.stored).add(queue.jobs.diskBytes - diskBytes)
+    this.reservedBytes += queue.jobs.reservedDiskBytes - reservedDiskBytes
   }
 
   #applyJobs({ queue: name, rows: encoded, leases = [], attempts, dependencies = [] }: JobsEvent): void {

@@ -144,7 +144,9 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
   }
 
   get storedValueBytes(): number | undefined {
-    return this.#values === null ? undefined : this.memory.disk.usedBytes
+    return this.#values === null
+      ? undefined
+      : this.memory.disk.usedBytes - (this.machine.values?.reservedBytes ?? 0)
   }
 
   userOf(request: AdapterCommand<Command> | AdapterQuery<Query>): string | undefined {

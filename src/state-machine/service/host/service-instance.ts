@@ -170,7 +170,7 @@ export class ServiceInstance<Command, Event, Reply, Query>
     if (machine.values !== undefined)
       this.#values = new ValueStore({
         log,
-        disk: memory.disk,
+        storedBytes: () => this.machine.storedValueBytes ?? 0,
         environment,
         cacheBytes: sizes?.valueCacheBytes ?? VALUE_CACHE_BYTES,
         offsetOf: machine.values.valueOffset.bind(machine.values),

@@ -1,6 +1,5 @@
 import { groupBy } from '../../../base/collections.ts'
 import type { Environment } from '../../../base/environment.ts'
-import type { MemoryPool } from '../../../base/memory-pool.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { sleep } from '../../../base/timing.ts'
@@ -18,8 +17,8 @@ interface ValueStoreOptions {
   readonly log: MachineLog
   readonly environment: Environment
   readonly cacheBytes: number
-  /** The pool to which the state machine charges its values. */
-  readonly disk: MemoryPool
+  /** Returns the size of the values that the state machine still needs. */
+  readonly storedBytes: () => number
   /** Returns the offset of a key's current value, or undefined if it has none. */
   offsetOf(key: number): number | undefined
   /** Stores values synchronously, and resolves to whether they were committed. */
@@ -230,14 +229,14 @@ export class ValueStore implements ValueReader {
 
   /** Scans the log in order, like the cleaner of a log-structured file system. Retries until it succeeds. */
   async *#scan(endOffset: number): AsyncGenerator<ReadonlyMap<number, ValueBlock>> {
-    const { log, disk, environment } = this.#options
+    const { log, storedBytes, environment } = this.#options
     this.#addedBytes = 0
     for (let offset = log.startOffset; offset < endOffset && !this.#isClosed; ) {
       // The previous checkpoint's trim can take effect late, because it waits for an fsync.
       offset = Math.max(offset, log.startOffset)
       const readBytes = Math.min(SCAN_BYTES_MAX, SCAN_BYTES_MIN + SCAN_FACTOR * this.#addedBytes)
       this.#addedBytes = 0
-      const mayFillDisk = log.isLowOnSpace && disk.usedBytes > LOW_SPACE_COPY_BYTES_MAX
+      const mayFillDisk = log.isLowOnSpace && storedBytes() > LOW_SPACE_COPY_BYTES_MAX
       const read = mayFillDisk ? null : await this.#readBlocks(offset, readBytes)
       if (read !== null) {
         yield read.blocks

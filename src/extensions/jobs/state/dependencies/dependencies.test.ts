@@ -168,3 +168,14 @@ it('rejects jobs whose dependencies do not fit into memory', () => {
   })
   expect(enqueue(...many(30))).toHaveLength(30)
 })
+
+it.each([true, false])(
+  'keeps the dependencies of a job that is debounced (in its own batch: %s)',
+  (isSameBatch) => {
+    const replacement = { deduplicationId: 'a', debounces: true, payload: '2' }
+    const jobs = [{}, {}, { deduplicationId: 'a', dependsOn: ['#1', '#0'] }]
+    const [first, second, id] = enqueue(...jobs, ...(isSameBatch ? [replacement] : []))
+    if (!isSameBatch) enqueue(replacement)
+    expect(show(id)).toMatchObject({ state: 'blocked', payload: 2, depends_on: [first, second] })
+  },
+)
