@@ -339,6 +339,17 @@ class Schedule:
 
 
 @dataclass(frozen=True)
+class WebhookMissed:
+    """The records that a webhook has neither delivered nor dead-lettered."""
+
+    count: int
+    first_at: datetime | None
+    last_at: datetime | None
+    unread: int
+    """The records that were deleted before the webhook read them. Not all may match its filter."""
+
+
+@dataclass(frozen=True)
 class WebhookState:
     """The delivery progress of a webhook."""
 
@@ -356,6 +367,7 @@ class WebhookState:
     dead: int
     owner: str | None
     blocked_reason: str | None
+    missed: WebhookMissed | None = None
 
 
 @dataclass(frozen=True)

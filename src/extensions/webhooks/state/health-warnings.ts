@@ -18,7 +18,7 @@ const FULL: ResourceCondition = {
   kind: 'webhook-dead-letters-full',
   type: 'webhook',
   label: 'webhooks that miss expired records because their dead letters have reached their size limit',
-  nextStep: `Fix the receivers, and ${FREE_SPACE}. Then resume the webhooks. 'millrace webhook describe' shows what each has missed.`,
+  nextStep: `Fix the receivers. Then ${FREE_SPACE}, and resume the webhooks. 'millrace webhook describe' shows what each has missed.`,
 }
 
 const BLOCKED: ResourceCondition = {

@@ -40,6 +40,7 @@ public record Webhook(
    *
    * @param reason why delivery has stopped, or null
    * @param lag the number of unread records. Null except in the result of {@link Webhooks#get}.
+   * @param missed the records that were lost, or null if there are none. It survives a failover.
    */
   public record State(
       Status status,
@@ -48,7 +49,16 @@ public record Webhook(
       long waiting,
       long delivered,
       long failed,
-      long dead) {}
+      long dead,
+      Missed missed) {}
+
+  /**
+   * The records that a webhook has neither delivered nor dead-lettered.
+   *
+   * @param count the records that got no dead letter, from {@code firstAt} to {@code lastAt}
+   * @param unread the records that were deleted before the webhook read them
+   */
+  public record Missed(long count, Instant firstAt, Instant lastAt, long unread) {}
 
   /**
    * The outcome of a test request.
