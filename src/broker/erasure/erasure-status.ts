@@ -3,6 +3,7 @@ import type { HttpRequest } from '../../endpoint/http-route.ts'
 import type { JsonOf } from '../../endpoint/json-schemas.ts'
 import { type Erasure, KEY_HASH_BYTES } from '../../model/broker/erasure.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../model/security/access-control.ts'
+import { isRetentionHeld } from '../metadata/retention-hold.ts'
 import { PENDING_LISTED_MAX, type STATUS } from './erasure-schemas.ts'
 import type { Erasures } from './erasures.ts'
 import { historyExpiry } from './history-expiry.ts'
@@ -88,13 +89,16 @@ export async function statusOf(viewer: Viewer, erasure: StoredErasure, erasures:
 }
 
 function historyCopies(erasure: StoredErasure, { context }: Erasures): Status['other_copies'] {
+  const remedy = isRetentionHeld(context.metadata.image)
+    ? "run 'millrace cluster release-retention'"
+    : 'set its retention.ms'
   return historyExpiry(context.metadata, erasure).map(({ topic, expiresMs }) => ({
     kind: 'history',
     name: topic,
     // The date is an estimate from the current configs, so it does not prove the deletion.
     state: expiresMs !== null && expiresMs < context.environment.wallMs() ? 'unknown' : 'pending',
     expires_at_ms: expiresMs,
-    hint: expiresMs === null ? 'set its retention.ms' : null,
+    hint: expiresMs === null ? remedy : null,
   }))
 }
 

@@ -30,6 +30,8 @@ const CHANGED_BY_RESTORE: readonly RegExp[] = [
   // It removes the members of groups, and keeps their offsets. The group `consumer` has none.
   /^(http GET groups\/\w+|cli group describe \w+\.0)\.(state|member_count|assignor|members|\w+\.\d+\.member_id):/,
   /^cli group describe consumer\.0\.partitions: .* found \[\]$/,
+  // It puts retention on hold, so the history topics have no expiry date.
+  /^cli erase describe \w+\.0\.other_copies\.\d+\.(expires_at_ms: .* found null|hint: .*release-retention'")$/,
   // It revokes portal links, and drops the states of brokers.
   /^http GET (tenants\/acme\/portal-links\.links: .* found \[\]$|\/api\/link failed: .* 401 )/,
   /^configs broker \.\w+\.brokers:/,
