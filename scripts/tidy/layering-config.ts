@@ -374,6 +374,7 @@ export const EDGES: readonly Edge[] = [
   {
     files: [
       'src/model/security/keyring.ts',
+      'src/extensions/webhooks/portal/attempt-tokens.ts',
       'src/broker/peers/handshake-proof.ts',
       'src/broker/cluster/config-comparison.ts',
       'src/broker/mirror/control/link-definition.ts',

@@ -75,7 +75,7 @@ export function isPrivateApi(name: ApiName): boolean {
   return APIS[name].key >= PRIVATE_KEY_MIN
 }
 
-/** The entries that a link gets in its ApiVersions response, in addition to `ServedApis.advertised`. */
+/** The entries that Millrace's own clients get in their ApiVersions response, in addition to `ServedApis.advertised`. */
 export const PRIVATE_APIS: readonly AdvertisedApi[] = API_NAMES.filter(isPrivateApi).map((name) => ({
   apiKey: APIS[name].key,
   minVersion: APIS[name].versionMin,

@@ -29,6 +29,25 @@ async function act(ui: ConsolePage, button: string, values = {}): Promise<void> 
   await ui.dialog.locator('[type=submit]').waitFor({ state: 'detached' })
 }
 
+test('a customer must confirm that an endpoint with another origin loses its custom headers', async () => {
+  const { fixture, receiver } = await start()
+  const definition = { topics: ['webhook-events'], tenant: 'acme', headers: { authorization: 'private' } }
+  await fixture.admin('PUT', 'webhooks/acme', { ...definition, url: `${receiver.url}/old` })
+  const link = await fixture.createLink('acme')
+  const ui = await open(fixture.url, null)
+  await ui.page.goto(link.url)
+  await ui.click(`${receiver.url}/old`)
+  await act(ui, 'Edit', { URL: `${receiver.url}/new` })
+  await act(ui, 'Send test')
+  await ui.click('Done')
+  expect(await receiver.waitForRequests('/new', 1)).toMatchObject([{ headers: { authorization: 'private' } }])
+  await ui.click('Edit')
+  await ui.fill({ URL: 'http://127.0.0.1:1/' })
+  await ui.see('Custom headers will be removed')
+  await act(ui, '', { 'Remove the custom headers and TLS settings': true })
+  await ui.see('http://127.0.0.1:1/')
+})
+
 test('a customer adds an endpoint, finds why it fails, replays the failures and rotates the secret', async () => {
   const { fixture, receiver } = await start()
   const event_types = ['invoice.paid', 'invoice.voided', 'user.created']

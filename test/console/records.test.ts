@@ -281,6 +281,23 @@ test('redrives only to the destinations that the user saw and left checked', asy
   await ui.see('Send 1 record to payroll')
 })
 
+test.each(['', 'elsewhere'])(
+  'redrives only the records that were counted, with the destination "%s"',
+  async (to) => {
+    const source = `counted${to}`
+    const letter = { value: 'x', headers: [{ key: '__connect.errors.topic', value: source }] }
+    await create(to || source)
+    await write(`${source}.dlq`, letter, letter)
+    const ui = await open(api.httpUrl, `dead-letters/${source}.dlq`)
+    await ui.click('Redrive all')
+    await ui.see(`Send 2 records to ${source}`)
+    await ui.fill({ 'Destination topic': to })
+    await write(`${source}.dlq`, letter, letter, letter)
+    await ui.submit()
+    await ui.see(`Sent 2 records to ${to || source}`)
+  },
+)
+
 test('creates a delay topic, and sends and cancels delayed records', async () => {
   const ui = await open(api.httpUrl, 'delayed')
   await ui.see('No delay topics')

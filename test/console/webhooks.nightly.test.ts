@@ -68,6 +68,18 @@ test('creates a webhook, explains why it fails, and replays its records', async 
   await ui.see('"id": 2')
 })
 
+test('reports that a record is no longer stored, instead of resending it', async () => {
+  const { fixture, ui, put } = await start()
+  await put('shop')
+  await fixture.produce('orders', '{"id":1}')
+  await fixture.attempts('shop', 1)
+  await fixture.request('POST', '/v1/topics/orders/delete-records', { before: 'offset', offset: 1 })
+  await ui.goto('webhooks/shop')
+  await ui.click('Resend', ui.row('orders:0@0'))
+  await ui.dialog.locator('[type=submit]').click()
+  await ui.see('No longer stored', ui.dialog)
+})
+
 test('keeps untouched settings in an edit, hides credentials, and rejects a stale edit', async () => {
   const { receiver, ui, put, read, cli } = await start()
   await put('shop', {

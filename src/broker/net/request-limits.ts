@@ -32,6 +32,8 @@ const SMALL_REQUEST_APIS: readonly ApiName[] = [
   'ListLinkErasures',
   'ReportLinkErasure',
   'DescribeLinkRoles',
+  'RedriveDeadLetters',
+  'ListTopicServices',
 ]
 const SMALL_BYTES_MAX = 256 * KIB
 

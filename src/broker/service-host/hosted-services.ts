@@ -10,6 +10,7 @@ import type { LockTokenRange } from '../../model/broker/fencing-token.ts'
 import type { HealthProblem, ResourceWarning } from '../../model/broker/health-report.ts'
 import type { Isolation } from '../../model/broker/isolation.ts'
 import type { OutboxQuery, OutboxSnapshot } from '../../model/broker/outboxes.ts'
+import type { Redelivery, RedeliveryResult, RedriveProgress } from '../../model/broker/redrive.ts'
 import type { Keyring } from '../../model/security/keyring.ts'
 import { BATCH_HEADER_BYTES } from '../../protocol/record-batch.ts'
 import { encodeBatch } from '../../protocol/records.ts'
@@ -103,6 +104,7 @@ interface HostedServicesDependencies extends DeadLetterDependencies {
   readonly keyring: Keyring
   /** Returns the base URL of webhook portal links, or null if none is configured. */
   readonly portalUrl: () => string | null
+  readonly redriveProgress?: RedriveProgress
   readonly isolation: Isolation
   readonly fileSystem: FileSystem
   readonly descriptors?: DescriptorBudget
@@ -268,6 +270,7 @@ export class HostedServices implements ServiceHooks {
       sender,
       keyring: dependencies.keyring,
       portalUrl: dependencies.portalUrl,
+      redriveProgress: dependencies.redriveProgress,
       isolation: dependencies.isolation,
       peerOf: (peer) => this.#services.find((other) => other.name === peer)?.port,
       validateRecord: (topic, record) => validateServiceRules(metadata, topic, record),
@@ -323,6 +326,25 @@ export class HostedServices implements ServiceHooks {
   async tokensOf(lock: string): Promise<LockTokenRange | null> {
     const locks = this.#locks
     return locks !== null && (await locks.topic.activate()) ? locks.service.lockTokensOf(lock) : null
+  }
+
+  /** See `BuiltInService.redeliver`. */
+  redeliver(serviceName: string, redelivery: Redelivery): Promise<RedeliveryResult> {
+    const service = this.#services.find(({ name }) => name === serviceName)
+    return service?.redeliver(redelivery) ?? Promise.resolve('unavailable')
+  }
+
+  /** Resolves to the names of the services that process a topic's new records, or to null if that is unknown. */
+  async servicesReading(topic: string): Promise<string[] | null> {
+    const { metadata } = this.#dependencies
+    const topicId = metadata.image.topics.get(topic)?.id
+    const hasWorker = topicId !== undefined && (await this.hasWorkerPosition({ topicId, partition: 0 }))
+    if (hasWorker === null) return null
+    return this.#services
+      .filter(({ sources, workersReadTopics }) =>
+        workersReadTopics ? hasWorker : createSourceFinder(metadata, sources)(topic) !== null,
+      )
+      .map(({ name }) => name)
   }
 
   /** Prepares the services that are in use for an erasure. Resolves to the name of one that is unavailable, or null. */

@@ -52,6 +52,11 @@ export class LazyShareDelivery {
     }
   }
 
+  /** Resolves to the delivery, and loads its code if necessary. */
+  async open(): Promise<ShareDelivery> {
+    return this.#delivery ?? this.#load()
+  }
+
   close(): void {
     this.#isClosed = true
     this.#delivery?.close()

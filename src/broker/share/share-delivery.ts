@@ -1,6 +1,8 @@
 import { sumBy } from '../../base/collections.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
+import type { Uuid } from '../../base/uuid.ts'
+import { RecentRedeliveries, type Redelivery, type RedeliveryResult } from '../../model/broker/redrive.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import { type ApiError, ERROR_CODES, invalidRequest } from '../../protocol/error-codes.ts'
 import { type CommonFetchOptions, FetchFlow } from '../fetch/fetch-flow.ts'
@@ -43,6 +45,7 @@ const TOO_MANY_PARTITIONS = invalidRequest(`A request can name at most ${SESSION
 export class ShareDelivery {
   readonly #state: ShareRequestState
   readonly #sessions: ShareSessions
+  readonly #redelivered = new RecentRedeliveries()
 
   constructor(options: SharePartitionCacheOptions & { readonly sessionsMax: number }) {
     this.#state = { ...options, partitions: new SharePartitionCache(options) }
@@ -99,6 +102,39 @@ export class ShareDelivery {
     if (share !== null && share.stateEpoch >= stateEpoch) return
     share?.close()
     await partitions.load(groupId, partition, user)
+  }
+
+  /** Makes the records of dead letters available again to the group that failed, at their original offsets. */
+  async redeliver(
+    { name: groupId, topic, deadLetterPartition, letters }: Redelivery,
+    partition: Partition,
+    deadLetterTopicId: Uuid,
+    user: string | null,
+  ): Promise<RedeliveryResult> {
+    const { partitions } = this.#state
+    const { replica } = partition
+    if (!replica.isHighWatermarkCurrent) return 'unavailable'
+    if (partition.isWriteFenced()) return { reason: 'the cluster is fenced and accepts no writes' }
+    const key = partitionKey(partition.topicId, partition.index)
+    const error =
+      partitions.get(groupId, key) === null ? await partitions.load(groupId, partition, user) : null
+    if (error?.errorCode === ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION)
+      return { reason: `share group ${groupId} does not consume topic ${topic}` }
+    if (
+      letters.some(
+        ({ sourceOffset }) => sourceOffset < partition.startOffset || sourceOffset >= replica.highWatermark,
+      )
+    )
+      return { reason: `a record was deleted from ${topic} during the redrive: run it again` }
+    const keyOf = ({ offset, sourceOffset }: Redelivery['letters'][number]) =>
+      `${deadLetterTopicId} ${deadLetterPartition} ${offset} ${key} ${sourceOffset} ${groupId}`
+    const fresh = letters.filter((letter) => !this.#redelivered.has(keyOf(letter)))
+    const result = await partitions.get(groupId, key)?.reopen(fresh.map(({ sourceOffset }) => sourceOffset))
+    if (result === 'full')
+      return { reason: `share group ${groupId} has too many unfinished records: run the redrive again later` }
+    if (result !== 'reopened') return 'unavailable'
+    for (const letter of fresh) this.#redelivered.add(keyOf(letter))
+    return 'accepted'
   }
 
   close(): void {

@@ -111,6 +111,8 @@ export class SharePartition {
   #timerDueMs = Number.POSITIVE_INFINITY
   #changeCount = 0
   #writeCount = 0
+  /** Resolves when the writes that were sent so far have completed. */
+  #sentWrites: Promise<void> = Promise.resolve()
   #chargedBytes = 0
   #lockedCount = 0
   #isWritingDeadLetters = false
@@ -220,6 +222,16 @@ export class SharePartition {
     await this.#storeChanges()
   }
 
+  /** Makes finished records available again, and resolves when that is durable. Members keep their locks. */
+  async reopen(offsets: readonly number[]): Promise<'reopened' | 'busy' | 'full'> {
+    const result = this.#window.reopen(offsets)
+    const runs = this.#window.takeChanges()
+    if (runs.length === 0) return result
+    // Earlier writes have a higher start offset, which would finish the records again.
+    await this.#sentWrites
+    return (await this.#write(runs, undefined, true)) ? result : 'busy'
+  }
+
   /** Discards all locks, and wakes the waiting fetches. */
   close(): void {
     if (this.#isClosed) return
@@ -273,15 +285,26 @@ export class SharePartition {
   }
 
   /** Writes a change of the durable state and applies it to the window. Resolves to whether it is stored. */
-  async #write(runs: readonly StateRun[], deadLetters?: readonly ShareDeadLetter[]): Promise<boolean> {
+  async #write(
+    runs: readonly StateRun[],
+    deadLetters?: readonly ShareDeadLetter[],
+    isReopening = false,
+  ): Promise<boolean> {
     if (!this.isOpen) return false
     const { settings, passBarrier } = this.#options
     this.#writeCount++
     // Stale metadata may lack the dead-letter config. Without a confirmation, the records wait.
     const maySkip = settings().deadLetter === null && runs.some(([, , state]) => awaitsDeadLetter(state))
     if (maySkip && (await passBarrier()) && settings().deadLetter === null) runs = skipDeadLetters(runs)
-    const change = { stateEpoch: this.stateEpoch, startOffset: this.#window.startOffset, runs }
-    const result = await this.#options.write(deadLetters === undefined ? change : { ...change, deadLetters })
+    const change = {
+      stateEpoch: this.stateEpoch,
+      startOffset: this.#window.startOffset,
+      runs,
+      ...(isReopening && { isReopening }),
+    }
+    const written = this.#options.write(deadLetters === undefined ? change : { ...change, deadLetters })
+    this.#sentWrites = Promise.allSettled([this.#sentWrites, written]).then(() => {})
+    const result = await written
     this.#writeCount--
     if (result === 'stored') {
       this.#window.confirmStored(runs)

@@ -236,6 +236,28 @@ export class ShareWindow {
     this.#compact()
   }
 
+  /**
+   * Makes finished records available again, with a delivery count of 0. The window grows backwards to include them.
+   * Changes nothing if the state of one of them is being stored, or if the window has too many runs.
+   */
+  reopen(offsets: readonly number[]): 'reopened' | 'busy' | 'full' {
+    const runs = this.#runs
+    if (runs.length + 2 * offsets.length > WINDOW_OFFSETS_MAX) return 'full'
+    const ranges = [...new Set(offsets)].sort((a, b) => a - b).map((offset) => rangeOf(offset, offset))
+    const runAt = (offset: number) => runs[partitionPoint(runs, (run) => run.endOffset <= offset)]
+    if (offsets.some((offset) => offset >= this.#startOffset && runAt(offset)?.isStoring)) return 'busy'
+    const startOffset = Math.min(this.#startOffset, ...offsets)
+    if (startOffset < this.#startOffset)
+      runs.unshift({ ...createRun(startOffset, this.#startOffset), state: archived })
+    this.#startOffset = startOffset
+    this.#edit(ranges, (run) => {
+      if (!isFinished(run)) return
+      run.deliveryCount = 0
+      this.#store(run, available)
+    })
+    return 'reopened'
+  }
+
   /** Returns the state changes of the last operation, in ascending order. */
   takeChanges(): StateRun[] {
     return this.#changes.splice(0)

@@ -36,6 +36,7 @@ import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { createUserShareConfig } from '../service-host/service-memory-config.ts'
 import type { BrokerComponents, ResolvedSettings } from './broker-components.ts'
+import { createRedriveHandlers } from './redrive-handlers.ts'
 
 /** How long FindCoordinator waits for the local logs of a new internal topic. */
 const OPEN_WAIT_MS = 1_000
@@ -97,6 +98,7 @@ export function createBrokerDispatcher(
         environment,
       }),
       ...createLinkHandlers(settings, components, authorizer),
+      ...createRedriveHandlers(components, authorizer !== null),
       ...admin,
       ...groups,
       Metadata: stranded.wrap(admin.Metadata),

@@ -49,6 +49,7 @@ import { logConfigOf } from '../partition/topic-to-log-config.ts'
 import { EffectWriter } from '../service-host/effect-writer.ts'
 import { BUILT_IN_SERVICES, HostedServices } from '../service-host/hosted-services.ts'
 import { KeyedBatchWriter } from '../service-host/keyed-batch-writer.ts'
+import { registerRedriveProgress } from '../service-host/redrive-progress.ts'
 import { LazyShareDelivery } from '../share/lazy-share-delivery.ts'
 import { LazyShareState } from '../share/state/lazy-share-state.ts'
 import type { AdminComponents, BrokerAdminBackend } from './admin-backend.ts'
@@ -334,7 +335,8 @@ async function openComponents(
   add(opened, { quorum: member?.quorum ?? new MetadataQuorumMonitor(metadataLog, null, environment) })
   const portalUrl = () => settings.options.portalUrl(gateways()?.portal?.port)
   const hosting = { ...settings, ...opened, effects, keyring: secretsKey.keyring, portalUrl }
-  add(opened, { services: new HostedServices(settings.services, hosting) })
+  const redriveProgress = registerRedriveProgress(hosting)
+  add(opened, { services: new HostedServices(settings.services, { ...hosting, redriveProgress }) })
   const takeSnapshot = () => opened.clusterSnapshots!.take({ isPartial: false })
   add(opened, { writeFence: new WriteFenceCoordinator({ ...hosting, ...opened, takeSnapshot }) })
   add(opened, { shareState: new LazyShareState({ ...settings, ...opened }) })

@@ -34,12 +34,12 @@ async function dlqRedrive(session: CliSession, topic: string, options: RedriveOp
     shouldStop: () => interrupted.aborted,
   })
   await redrive.run()
-  const { counts, unconfirmedCounts, unreadCounts, unroutableCount, unverifiedCount } = redrive
+  const { sent, unconfirmedCounts, unreadCounts, unroutableCount, unverifiedCount } = redrive
   const dryRun = options.dryRun === true
-  for (const [target, records] of counts)
+  for (const { topic: target, reader, records } of sent)
     await output.status(
-      { topic, to: target, records, dry_run: dryRun },
-      `${dryRun ? 'would send' : 'sent'} ${formatCount(records, 'record')} to ${target}`,
+      { topic, to: target, reader, records, dry_run: dryRun },
+      `${dryRun ? 'would send' : 'sent'} ${formatCount(records, 'record')} to ${reader ?? target}`,
     )
   if (unverifiedCount > 0)
     throw new CliError(
@@ -69,7 +69,7 @@ async function dlqRedrive(session: CliSession, topic: string, options: RedriveOp
     throw new CliError(
       `skipped ${formatCount(unroutableCount, 'record')} in ${topic} with no header that names the source topic: choose a destination with --to and run the redrive again`,
     )
-  if (counts.size === 0) output.info(`no records to redrive from ${topic}`)
+  if (sent.length === 0) output.info(`no records to redrive from ${topic}`)
 }
 
 function collectRecords(text: string, previous: readonly RedriveRange[] = []): readonly RedriveRange[] {
@@ -111,7 +111,7 @@ export function addRedriveCommand(group: CliCommand): void {
     .option('--dry-run', 'show how many dead-lettered records would go to each topic, without writing them')
     .kafkaAction(dlqRedrive)
     .details(
-      "Records that the millrace/consumer library dead-lettered go to that consumer group's retry topic. Other records go to the source topic named in their headers. By default, NAME.dlq is redriven only to NAME.retry if it exists, otherwise to NAME. Confirm other destinations with --only-to. With ACLs, a dead letter that a client wrote is skipped, unless it goes to the retry topic of a group that consumes the original record. Progress is committed in the same transaction as the records, so you can safely run the command again after an interruption.",
+      "Records that the millrace/consumer library dead-lettered go to that consumer group's retry topic. The broker delivers those of a webhook or share group to only that reader. Other records go to the source topic named in their headers, unless it has other readers, which would process them again. By default, NAME.dlq is redriven only to NAME.retry if it exists, otherwise to NAME. Confirm other destinations with --only-to. With ACLs, a dead letter that a client wrote is skipped, unless it goes to the retry topic of a group that consumes the original record. Progress is committed in the same transaction as the records, so you can safely run the command again after an interruption.",
     )
     .examples(
       'millrace dlq redrive billing.dlq --dry-run',

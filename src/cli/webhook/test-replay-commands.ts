@@ -1,7 +1,7 @@
 import type { WebhookReplay } from '../../../sdk/javascript/src/generated/paths.ts'
 import type { RequestInput } from '../../../sdk/javascript/src/http-client.ts'
 import type { SendErrorCode } from '../../base/http-sender.ts'
-import { EXIT_FAILED, EXIT_OK, usageError } from '../common/cli-error.ts'
+import { CliError, EXIT_FAILED, EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { withHttpOption, withLockOptions } from '../common/http/http-options.ts'
@@ -86,6 +86,11 @@ async function webhookReplay(context: HttpContext, id: string, options: ReplayOp
     messages: message,
   }
   const { data } = await http.POST('/v1/webhooks/{id}/replay', { params: { path: { id } }, body })
+  const deletedCount = failed || topic !== undefined ? 0 : new Set(message).size - data.offsets
+  if (deletedCount > 0)
+    throw new CliError(
+      `no longer stored: ${formatCount(deletedCount, 'message')} cannot be sent again; replaying the other ${data.offsets}`,
+    )
   const summary = `${formatCount(data.offsets, 'record')} to webhook ${id}`
   if (json) await output.json(data)
   else if (data.offsets === 0) io.log('no records to replay to the webhook')

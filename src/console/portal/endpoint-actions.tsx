@@ -12,6 +12,7 @@ const GRACE_PERIODS = { '86400000': 'In 24 hours', '3600000': 'In 1 hour', '0': 
 
 interface EndpointValues {
   readonly url: string
+  readonly removesCredentials: boolean
   readonly description: string
   readonly scope: 'all' | 'some'
   /** The chosen event types, if the application lists its types. */
@@ -31,10 +32,19 @@ interface SaveProps {
 export function SaveEndpoint({ link, saved, isFull }: SaveProps) {
   const { url = '', description = '', event_types: types = [] } = saved ?? {}
   const choices = link.event_types.length === 0 ? null : [...new Set([...link.event_types, ...types])]
-  function submit({ url, description, scope, checked, typed }: EndpointValues) {
+  const losesCredentials = (typedUrl: string) =>
+    saved?.has_credentials === true && originOf(typedUrl) !== originOf(saved.url)
+  function submit({ url, removesCredentials, description, scope, checked, typed }: EndpointValues) {
+    if (losesCredentials(url) && !removesCredentials)
+      throw new Error('Confirm the removal of the custom headers, or keep the scheme, host and port.')
     const chosen = choices ? checked : typed.split(',').flatMap((type) => type.trim() || [])
     if (scope === 'some' && chosen.length === 0) throw new Error('Choose at least one event type.')
-    const body = { url: url.trim(), description, event_types: scope === 'all' ? [] : chosen }
+    const body = {
+      url: url.trim(),
+      description,
+      event_types: scope === 'all' ? [] : chosen,
+      remove_credentials: removesCredentials,
+    }
     return call<Endpoint>(saved ? 'PUT' : 'POST', saved ? ['endpoints', saved.id] : ['endpoints'], { body })
   }
   return (
@@ -46,6 +56,7 @@ export function SaveEndpoint({ link, saved, isFull }: SaveProps) {
       disabledReason={isFull ? `You can have at most ${formatCount(link.endpoints_max, 'endpoint')}.` : null}
       initial={{
         url,
+        removesCredentials: false,
         description,
         scope: types.length === 0 ? 'all' : 'some',
         checked: types,
@@ -54,6 +65,18 @@ export function SaveEndpoint({ link, saved, isFull }: SaveProps) {
       fields={(form) => (
         <>
           <TextField label="URL" required placeholder="https://example.com/webhooks" {...form.bind('url')} />
+          {losesCredentials(form.values.url) && (
+            <>
+              <Notice tone="warning" title="Custom headers will be removed">
+                This endpoint has custom headers or TLS settings, such as an Authorization header. They are
+                not sent to another scheme, host or port. Only your provider can set them again.
+              </Notice>
+              <CheckField
+                label="Remove the custom headers and TLS settings"
+                {...form.bind('removesCredentials')}
+              />
+            </>
+          )}
           <TextField label="Description" placeholder="Optional" {...form.bind('description')} />
           <SelectField
             label="Events"
@@ -68,6 +91,14 @@ export function SaveEndpoint({ link, saved, isFull }: SaveProps) {
       onDone={(_, { data }) => saved || navigate(['endpoints', data.id])}
     />
   )
+}
+
+function originOf(url: string): string | null {
+  try {
+    return new URL(url).origin
+  } catch {
+    return null
+  }
 }
 
 function EventTypes({
@@ -201,7 +232,9 @@ export function ReplayFailures({ id }: { readonly id: string }) {
       success="Replay requested"
       result={(count) =>
         count === 0 ? (
-          <Notice title="Nothing to replay">No failed messages remain in this time range.</Notice>
+          <Notice title="Nothing to replay">
+            No failed messages remain in this time range, or they are already queued.
+          </Notice>
         ) : (
           <Notice tone="good" title={`${formatCount(count, 'message')} queued`}>
             Delivery waits while the endpoint is paused or disabled, and can be slow after many failures.
@@ -221,7 +254,7 @@ export function Resend({ id, message }: { readonly id: string; readonly message:
       permission={null}
       submit={async () => {
         if ((await replay(id, { messages: [message] })) === 0)
-          throw new Error('The event is no longer stored.')
+          throw new Error('No longer stored: the event was deleted, so it cannot be sent again.')
       }}
       success="Message queued"
     />

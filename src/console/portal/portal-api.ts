@@ -17,6 +17,8 @@ export interface Link {
 export interface Endpoint {
   readonly id: string
   readonly url: string
+  /** Whether the application has set custom headers or TLS settings, which a URL with another origin removes. */
+  readonly has_credentials: boolean
   readonly description: string
   /** The subscribed event types. Empty means all. */
   readonly event_types: readonly string[]

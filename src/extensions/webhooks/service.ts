@@ -1,6 +1,7 @@
 import { defineService } from '../../state-machine/service/define-service.ts'
 import { messagePackCodec } from '../../state-machine/service/message-pack-codec.ts'
 import { deliveryRoutes } from './http/delivery-routes.ts'
+import { redeliver } from './http/redeliver.ts'
 import { tenantRoutes } from './http/tenant-routes.ts'
 import { WebhookFacade } from './http/webhook-facade.ts'
 import { webhookRoutes } from './http/webhook-routes.ts'
@@ -22,6 +23,7 @@ export const webhooks = defineService<
   codec: messagePackCodec(),
   createMachine: (_timerQueue, _tokenMin, memory, timeline) => new WebhookMachine(memory, timeline),
   startWorker: ({ store }, context) => new WebhookWorker(store, context),
+  redeliver: (port, redelivery) => redeliver(new WebhookFacade(port), redelivery),
   endpoints(port) {
     const webhooks = new WebhookFacade(port)
     const routes = [...webhookRoutes(webhooks), ...deliveryRoutes(webhooks), ...tenantRoutes(webhooks)]

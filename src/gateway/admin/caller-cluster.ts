@@ -13,7 +13,8 @@ import {
 } from '../../kafka-client/connection/connection.ts'
 import { negotiate, toVersionRanges } from '../../kafka-client/connection/version-negotiation.ts'
 import { DEFAULT_RETRY_POLICY } from '../../kafka-client/retry.ts'
-import { API_TABLE } from '../../protocol/api.ts'
+import { ADMIN_API_CLIENT_ID } from '../../model/broker/redrive.ts'
+import { API_TABLE, PRIVATE_APIS } from '../../protocol/api.ts'
 import type { AdminBackend } from './admin-backend.ts'
 
 const RETRY_TIMEOUT_MS = { read: 3_000, change: 15_000 }
@@ -36,7 +37,7 @@ export async function openCallerCluster(
   backend: AdminBackend,
   request: Sender,
   purpose: keyof typeof RETRY_TIMEOUT_MS,
-  clientId = 'millrace-admin-api',
+  clientId: string = ADMIN_API_CLIENT_ID,
 ): Promise<Cluster> {
   const cluster = await Cluster.open({
     bootstrap: [{ host: `broker ${backend.nodeId}`, port: 0 }],
@@ -113,7 +114,7 @@ async function connect(
   const connection = Connection.over(limitedRoundTrip, options)
   connection.onClose(() => retained.clear())
   if (nodeId === backend.nodeId) {
-    connection.setVersions(toVersionRanges(backend))
+    connection.setVersions(toVersionRanges({ apiKeys: [...backend.apiKeys, ...PRIVATE_APIS] }))
     return connection
   }
   // The other broker may run another release. The request also detects a hung broker before a change is sent.

@@ -23,8 +23,9 @@ export class TransactionalProducer {
   readonly #transactionalId: string
   readonly #identity: ProducerIdentity
   readonly #producer: Producer
-  /** The partitions in the open transaction, by `partitionKey`. Empty if no transaction is open. */
+  /** The partitions in the open transaction, by `partitionKey`. */
   readonly #partitions = new Set<string>()
+  #hasOffsets = false
 
   private constructor(
     cluster: Cluster,
@@ -76,6 +77,7 @@ export class TransactionalProducer {
   async commit(groupId: string, offsets: readonly CommittedOffset[]): Promise<void> {
     await this.#producer.flush()
     await this.#sendToCoordinator('AddOffsetsToTxn', { groupId })
+    this.#hasOffsets = true
     await this.#sendOffsets(groupId, offsets)
     await this.#endTransaction(true)
   }
@@ -83,7 +85,7 @@ export class TransactionalProducer {
   /** Aborts the open transaction, if any. */
   async abort(): Promise<void> {
     await this.#producer.flush()
-    if (this.#partitions.size > 0) await this.#endTransaction(false)
+    if (this.#partitions.size > 0 || this.#hasOffsets) await this.#endTransaction(false)
   }
 
   /**
@@ -137,6 +139,7 @@ export class TransactionalProducer {
   async #endTransaction(committed: boolean): Promise<void> {
     await this.#sendToCoordinator('EndTxn', { committed })
     this.#partitions.clear()
+    this.#hasOffsets = false
   }
 
   /** Sends a request to the transaction coordinator, with retries. */

@@ -1,5 +1,6 @@
 import { countBy } from '../../base/collections.ts'
 import { DEAD_LETTER_TOPIC_NAME, redriveGroupId } from '../../model/formats/dead-letter-topics.ts'
+import { RedrivenOffsets } from '../../model/formats/redriven-offsets.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { findTopic } from '../admin/topic-admin.ts'
 import type { Cluster } from '../cluster.ts'
@@ -9,7 +10,6 @@ import type { ConsumedRecord } from '../record.ts'
 import type { Scanner } from '../search/record-scan.ts'
 import { partitionKey, type TopicPartition } from '../topic-partition.ts'
 import { isDeadLetter, parseDeadLetterInfo } from './dead-letter.ts'
-import { RedrivenOffsets } from './redriven-offsets.ts'
 
 /**
  * A partition of a dead-letter topic, with its offset range [`start`, `end`) and the offsets that were

@@ -3,6 +3,7 @@ import {
   CONNECT_PREFIX,
   isFailureHeader,
   REDRIVE_COUNT_HEADER,
+  RETRY_TIMESTAMP,
   SHARE_PREFIX,
 } from '../../model/formats/dead-letter-headers.ts'
 import { DELIVER_AFTER, DELIVER_AT, SCHEDULE_ID } from '../../model/formats/delay-headers.ts'
@@ -19,7 +20,6 @@ import {
   headerNumber,
   RETRY_ATTEMPTS,
   RETRY_FIRST_FAILED,
-  RETRY_TIMESTAMP,
   type RetryHistory,
   toRetryRecord,
   truncatedErrorMessage,

@@ -1,7 +1,12 @@
-import { addTo } from '../../base/collections.ts'
+import { addTo, getOrCreate } from '../../base/collections.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { sleep } from '../../base/timing.ts'
+import { REDRIVE_LETTERS_MAX } from '../../model/broker/redrive.ts'
 import { redriveGroupId } from '../../model/formats/dead-letter-topics.ts'
+import {
+  REDRIVE_METADATA_BYTES_MAX,
+  REDRIVE_PROGRESS_RETENTION_MS,
+} from '../../model/formats/redriven-offsets.ts'
 import { findTopic } from '../admin/topic-admin.ts'
 import { ClientError, ignoreClientError, isKafkaError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
@@ -13,6 +18,7 @@ import { cursorOffset, type Scanner } from '../search/record-scan.ts'
 import {
   type AddressedRecord,
   isReferenceOnly,
+  parseDeadLetterInfo,
   parseShareOrigin,
   reasonFilter,
   toRedriveRecord,
@@ -26,6 +32,7 @@ import {
 } from './dead-letter-topic.ts'
 import { DeadLetterVerifier } from './dead-letter-verifier.ts'
 import { readOriginalRecord } from './original-record.ts'
+import { type FailedReader, SourceReaders } from './source-readers.ts'
 
 /** The offsets [`offset`, `end`) of one partition of a dead-letter topic. */
 export interface RedriveRange {
@@ -77,7 +84,7 @@ export class RedriveError extends ClientError {
 }
 
 /** Maximum number of records to redrive in one transaction. */
-const TRANSACTION_RECORDS_MAX = 100
+const TRANSACTION_RECORDS_MAX = REDRIVE_LETTERS_MAX
 /**
  * Timeout of a redrive transaction. If the process is killed, read_committed consumers of the target topics
  * stall for up to this long.
@@ -87,12 +94,26 @@ const PAGE_RECORDS_MAX = 1000
 const PAGE_BYTES_MAX = 4 * 1024 * 1024
 const ORIGINALS_IN_FLIGHT_MAX = 8
 const STALL_BACKOFF_MS = 100
-/** Retention of the committed offsets that track redrive progress: ten years. */
-const PROGRESS_RETENTION_MS = 10 * 365 * 86_400_000
+/** Kafka's default size limit for the metadata string of a committed offset. */
+const KAFKA_METADATA_BYTES_MAX = 4_096
+
+/** The number of dead letters that went to a topic, or to only one `reader` of it, such as "webhook crm". */
+interface SentCount {
+  readonly topic: string
+  readonly reader?: string
+  records: number
+}
+
+/** The work of one transaction. */
+interface Batch {
+  readonly sends: Promise<unknown>[]
+  /** The dead letters that the broker delivers again without a write, by their reader. */
+  readonly redeliveries: Map<string, { readonly reader: FailedReader; readonly letters: ConsumedRecord[] }>
+}
 
 /**
  * Sends dead letters back for reprocessing, once each. It commits the resent records and its progress in the
- * same transactions.
+ * same transactions. For a webhook or share group, the broker redelivers the record instead, just before the commit.
  */
 export class Redrive {
   readonly #cluster: Cluster
@@ -102,18 +123,22 @@ export class Redrive {
   readonly #verifier: DeadLetterVerifier
   /** The transactional producer, or null in a dry run. */
   #producer: TransactionalProducer | null = null
+  /** Whether the broker has the private APIs of redrives, and merges and retains their progress. */
+  #isMillrace = false
+  #readers!: SourceReaders
   #isStopped = false
   /** The destinations that a dead letter's headers may select. */
   #confirmed: readonly string[] = []
-  /** The number of redriven records per target topic. */
-  readonly counts = new Map<string, number>()
+  readonly #sent = new Map<string, SentCount>()
+  /** The offsets that the run has selected. Dead letters that arrive after its start are not among them. */
+  readonly selected: RedriveRange[] = []
   /** The number of records that were skipped because their target topic is unknown. */
   unroutableCount = 0
   /** The number of records per target topic that stay pending until the caller lists the topic in `onlyTo`. */
   readonly unconfirmedCounts = new Map<string, number>()
   /** The number of dead letters that stay pending until the caller sets `includeUnverified`. */
   unverifiedCount = 0
-  /** The number of dead letters that stay pending because their original record was not read, by reason. */
+  /** The number of dead letters that stay pending for another reason, such as a deleted original, by reason. */
   readonly unreadCounts = new Map<string, number>()
 
   constructor(cluster: Cluster, topic: string, options: RedriveOptions) {
@@ -122,6 +147,10 @@ export class Redrive {
     this.#options = options
     this.#timeSlice = new TimeSlice(cluster.environment)
     this.#verifier = new DeadLetterVerifier(cluster, options.scan)
+  }
+
+  get sent(): SentCount[] {
+    return [...this.#sent.values()]
   }
 
   /**
@@ -134,13 +163,16 @@ export class Redrive {
     await findTopic(cluster, this.#topic)
     if (to !== undefined) await findTopic(cluster, to)
     this.#confirmed = this.#options.onlyTo ?? (await impliedDestinations(cluster, this.#topic))
+    const groupId = redriveGroupId(this.#topic)
+    this.#isMillrace = await cluster.withRetries({ groupId }, async () => {
+      const coordinator = isDryRun
+        ? cluster.anyConnection()
+        : cluster.connection(await cluster.coordinator(groupId), 'main')
+      return (await coordinator).supports('RedriveDeadLetters')
+    })
+    this.#readers = new SourceReaders(cluster, this.#isMillrace)
     // Fence any concurrent redrive before reading the progress.
-    if (!isDryRun)
-      this.#producer = await TransactionalProducer.open(
-        cluster,
-        redriveGroupId(this.#topic),
-        TRANSACTION_TIMEOUT_MS,
-      )
+    if (!isDryRun) this.#producer = await TransactionalProducer.open(cluster, groupId, TRANSACTION_TIMEOUT_MS)
     try {
       return await this.#redriveAll(
         await describeDeadLetterPartitions(cluster, this.#topic, isDryRun ? 'current' : 'stable'),
@@ -175,6 +207,7 @@ export class Redrive {
           end: Math.min(wanted.end, end),
         }
         coveredEnd = Math.max(coveredEnd, range.end)
+        if (range.offset < range.end) this.selected.push({ ...range })
         while (range.offset < range.end && !this.#isStopped) await this.#redrivePage(source, range)
         if (range.offset < range.end) remaining.push(range)
       }
@@ -216,7 +249,8 @@ export class Redrive {
     if (reached > range.offset) {
       redriven.add(range.offset, reached)
       range.offset = reached
-      await this.#retainProgress([source])
+      if (this.#isMillrace && this.#producer !== null) await this.#commit(this.#producer, source, [])
+      else await this.#retainProgress([source])
     } else if (range.offset === offset) await sleep(this.#cluster.environment, STALL_BACKOFF_MS)
     this.#isStopped = shouldStop()
   }
@@ -229,12 +263,13 @@ export class Redrive {
   ): Promise<void> {
     const { topic, partition, redriven } = source
     // Records at the start of the pending offsets merge with the tracked ranges instead of adding to them.
-    if (!redriven.hasCapacity && range.offset > redriven.firstPending)
+    const metadataBytesMax = this.#isMillrace ? REDRIVE_METADATA_BYTES_MAX : KAFKA_METADATA_BYTES_MAX
+    if (!redriven.hasCapacity(metadataBytesMax) && range.offset > redriven.firstPending)
       throw new RedriveError(
         `cannot track any more skipped records in dead-letter topic ${topic} partition ${partition}: run the redrive without --reason to include the records that earlier redrives skipped`,
       )
     const targets = await this.#route(source, records)
-    const sends: Promise<unknown>[] = []
+    const batch: Batch = { sends: [], redeliveries: new Map() }
     for (const record of records) {
       if (this.#timeSlice.isExpired) await this.#timeSlice.next()
       // Mark offset gaps as done, because they hold no records to redrive.
@@ -250,22 +285,44 @@ export class Redrive {
         addTo(this.unconfirmedCounts, target.topic, 1)
         continue
       }
-      await this.#resend(source, record, target, sends)
+      await this.#resend(source, record, target, batch)
       this.#isStopped = this.#options.shouldStop()
       if (this.#isStopped) break
     }
-    if (this.#producer !== null && sends.length > 0) await this.#commit(this.#producer, source, sends)
+    const { sends, redeliveries } = batch
+    for (const { reader, letters } of redeliveries.values()) await this.#redeliver(source, reader, letters)
+    if (this.#producer !== null && sends.length + redeliveries.size > 0)
+      await this.#commit(this.#producer, source, sends)
+  }
+
+  /** Has the broker deliver dead letters to the reader that failed. A dry run only counts them. */
+  async #redeliver(
+    { redriven }: DeadLetterPartition,
+    reader: FailedReader,
+    letters: readonly ConsumedRecord[],
+  ) {
+    const result = this.#producer === null ? null : await this.#readers.redeliver(reader, letters)
+    const accepted = letters.map(({ offset }) => offset).filter((offset) => !result?.skipped.includes(offset))
+    if (result !== null) redriven.addEach(accepted)
+    if (result?.skipped.length) addTo(this.unreadCounts, result.reason, result.skipped.length)
+    if (accepted.length > 0)
+      this.#count({ topic: reader.topic, reader: `${reader.kind} ${reader.name}`, records: accepted.length })
+  }
+
+  #count(added: SentCount): void {
+    getOrCreate(this.#sent, `${added.topic} ${added.reader}`, () => ({ ...added, records: 0 })).records +=
+      added.records
   }
 
   /**
-   * Sends one dead letter to a confirmed destination, and appends the send to `sends`. A dry run only counts it. If there
+   * Sends one dead letter to a confirmed destination, as part of `batch`. A dry run only counts it. If there
    * is no record to send, counts the reason and leaves the dead letter pending.
    */
   async #resend(
     { redriven }: DeadLetterPartition,
     letter: ConsumedRecord,
     target: AddressedRecord,
-    sends: Promise<unknown>[],
+    { sends, redeliveries }: Batch,
   ): Promise<void> {
     const outgoing = (await this.#isTrusted(letter))
       ? await this.#withOriginal(letter, target)
@@ -278,8 +335,22 @@ export class Redrive {
       addTo(this.unreadCounts, outgoing, 1)
       return
     }
+    const isToSource = this.#options.to === undefined && target.topic === parseDeadLetterInfo(letter)?.topic
+    const reader = isToSource
+      ? this.#readers.failedReaderOf(letter, target.topic, outgoing !== target.record)
+      : null
+    const objection =
+      isToSource && reader === null ? await this.#readers.objectionTo(letter, target.topic) : null
+    if (objection !== null) {
+      addTo(this.unreadCounts, objection, 1)
+      return
+    }
+    if (this.#producer !== null) await this.#options.beforeSend?.()
+    if (reader !== null) {
+      getOrCreate(redeliveries, JSON.stringify(reader), () => ({ reader, letters: [] })).letters.push(letter)
+      return
+    }
     if (this.#producer !== null) {
-      await this.#options.beforeSend?.()
       const sent = this.#producer.send(target.topic, outgoing)
       // The send can fail while the next record is throttled, before the commit awaits it.
       sent.catch(() => {})
@@ -289,7 +360,7 @@ export class Redrive {
         await Promise.allSettled(sends)
       redriven.add(letter.offset, letter.offset + 1)
     }
-    addTo(this.counts, target.topic, 1)
+    this.#count({ topic: target.topic, records: 1 })
   }
 
   /**
@@ -348,18 +419,24 @@ export class Redrive {
   }
 
   /**
-   * Commits the redrive progress again with a long retention, which a transactional offset commit cannot
+   * On Kafka, commits the redrive progress again with a long retention, which a transactional offset commit cannot
    * specify. This commit is not fenced, so it must include the progress of any redrive that has taken over.
    */
   async #retainProgress(sources: readonly DeadLetterPartition[]): Promise<void> {
-    if (this.#producer === null || sources.length === 0) return
+    if (this.#isMillrace || this.#producer === null || sources.length === 0) return
     const stored = await fetchRedriveProgress(this.#cluster, this.#topic, sources, false)
     const offsets = sources.map((source, index) => {
       const redriven = stored[index]!
       redriven.addAll(source.redriven)
       return committedOffset({ ...source, redriven })
     })
-    await commitOffsets(this.#cluster, redriveGroupId(this.#topic), offsets, undefined, PROGRESS_RETENTION_MS)
+    await commitOffsets(
+      this.#cluster,
+      redriveGroupId(this.#topic),
+      offsets,
+      undefined,
+      REDRIVE_PROGRESS_RETENTION_MS,
+    )
   }
 }
 

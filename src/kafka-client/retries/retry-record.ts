@@ -1,4 +1,5 @@
 import { messageOf } from '../../base/errors.ts'
+import { RETRY_TIMESTAMP } from '../../model/formats/dead-letter-headers.ts'
 import { DELIVER_AFTER, DELIVER_AT, SCHEDULE_ID } from '../../model/formats/delay-headers.ts'
 import { RETRY_ORIGIN } from '../../model/formats/record-origin.ts'
 import { headerText, textHeader } from '../../protocol/record-fields.ts'
@@ -17,8 +18,6 @@ export interface RecordWithHistory extends RetryHistory {
   readonly record: ConsumedRecord
 }
 
-/** The header that holds a retried record's original timestamp. */
-export const RETRY_TIMESTAMP = 'retry.timestamp'
 export const RETRY_ATTEMPTS = 'retry.attempts'
 export const RETRY_FIRST_FAILED = 'retry.first-failed-at'
 const RETRY_REASON = 'retry.reason'

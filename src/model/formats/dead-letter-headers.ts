@@ -8,6 +8,8 @@ export const CONNECT_PREFIX = '__connect.errors.'
 export const SHARE_PREFIX = '__dlq.errors.'
 /** The header that counts how often a record was redriven (republished from the dead-letter topic). */
 export const REDRIVE_COUNT_HEADER = 'redrive-count'
+/** The header of a retry or dead letter that holds the timestamp of the original record. */
+export const RETRY_TIMESTAMP = 'retry.timestamp'
 
 const FAILURE_HEADER_PREFIXES = [
   CONNECT_PREFIX,

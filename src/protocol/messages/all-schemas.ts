@@ -14,6 +14,7 @@ import * as metadata from './metadata.ts'
 import * as offsets from './offsets.ts'
 import * as produceFetch from './produce-fetch.ts'
 import * as quotas from './quotas.ts'
+import * as redrives from './redrives.ts'
 import * as shareGroupRecords from './share-group-records.ts'
 import * as shareGroups from './share-groups.ts'
 import * as streamsGroupRecords from './streams-group-records.ts'
@@ -40,6 +41,7 @@ export const FAMILIES = {
   offsets,
   'produce-fetch': produceFetch,
   quotas,
+  redrives,
   'share-group-records': shareGroupRecords,
   'share-groups': shareGroups,
   'streams-group-records': streamsGroupRecords,

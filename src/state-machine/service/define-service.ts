@@ -8,6 +8,7 @@ import type { RespCommand, RespInfoSource } from '../../endpoint/resp-command.ts
 import type { LockTokenLookup, LockTokenRange } from '../../model/broker/fencing-token.ts'
 import type { Isolation } from '../../model/broker/isolation.ts'
 import type { LinkedService } from '../../model/broker/link.ts'
+import type { Redelivery, RedeliveryResult, RedriveProgress } from '../../model/broker/redrive.ts'
 import type { Authenticator } from '../../model/security/access-control.ts'
 import { Keyring } from '../../model/security/keyring.ts'
 import type { Owner } from '../../model/security/owner.ts'
@@ -142,6 +143,8 @@ interface ServiceCode<Command, Event, Reply, Query, Machine = ServiceMachine<Com
    * lock service implements this method.
    */
   lockTokensOf?(port: ServicePort<Command, Reply, Query>, lock: string): Promise<LockTokenRange | null>
+  /** Delivers dead letters again to the resource that failed, such as a webhook, and to no other reader. */
+  redeliver?(port: RoutePort<Command, Reply, Query>, redelivery: Redelivery): Promise<RedeliveryResult>
   /** Returns the HTTP routes, gRPC methods and Redis commands together, so that they can share state. */
   endpoints?(port: ServicePort<Command, Reply, Query>): Partial<LoadedService>
 }
@@ -184,6 +187,8 @@ export type CommandOrigin = Pick<HttpRequest, 'principal' | 'idempotency' | 'fen
 export class ServicePort<Command, Reply, Query = never> {
   /** The links to other clusters, and this cluster's identity. */
   links: ServiceLinks = NO_LINKS
+  /** Undefined before the service starts. */
+  redriveProgress?: RedriveProgress | undefined
   #router: AttachedRouter<Command, Reply, Query> | null = null
   #sourceTopics: SourceTopics | null = null
   #sender: HttpSender | null = null
@@ -341,6 +346,7 @@ export class ServicePort<Command, Reply, Query = never> {
         | 'portalUrl'
         | 'peerOf'
         | 'links'
+        | 'redriveProgress'
         | 'isolation'
       >
     > = {},
@@ -358,6 +364,7 @@ export class ServicePort<Command, Reply, Query = never> {
     this.#portalUrl = dependencies.portalUrl
     this.#peerOf = dependencies.peerOf
     this.links = dependencies.links ?? NO_LINKS
+    this.redriveProgress = dependencies.redriveProgress
   }
 }
 
@@ -385,6 +392,7 @@ export interface RoutePort<Command, Reply, Query = never>
     | 'portalUrl'
     | 'peerOf'
     | 'links'
+    | 'redriveProgress'
   > {
   /**
    * Submits a command to the state machine that owns `key` (see `ServicePort.submit`). A request may submit
@@ -421,6 +429,7 @@ interface ServiceDependencies
   readonly portalUrl?: (() => string | null) | undefined
   readonly peerOf?: ((service: string) => PeerPort | undefined) | undefined
   readonly links?: ServiceLinks
+  readonly redriveProgress?: RedriveProgress | undefined
 }
 
 /**
@@ -436,6 +445,8 @@ export interface BuiltInService extends Omit<HostingManifest, 'sources'> {
   load(): Promise<LoadedService>
   /** Looks up a lock's valid fencing tokens. Requires `issuesFencingTokens`. */
   readonly lockTokensOf: LockTokenLookup
+  /** Loads the service's code, which must have `redeliver`, and calls that. */
+  redeliver(redelivery: Redelivery): Promise<RedeliveryResult>
   open(dependencies: ServiceDependencies): RunningService
   /** Returns a copy of the service with its own port, for another broker in the same process. */
   clone(): this
@@ -540,6 +551,10 @@ function createService<Command, Event, Reply, Query>(
     isLazy,
     load: () => (loading ??= load()),
     lockTokensOf: (lock) => code().lockTokensOf!(port, lock),
+    async redeliver(redelivery) {
+      await this.load()
+      return code().redeliver!(port, redelivery)
+    },
     open(dependencies) {
       const { replicaCounts = () => ({ perBroker: partitionCount, perHost: partitionCount }) } = dependencies
       const router = new ServiceRouter<Command, Event, Reply, Query>({

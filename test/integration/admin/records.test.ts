@@ -350,11 +350,11 @@ describe('dead letters', () => {
       .poll(() => read('/v1/dead-letters/orders.dlq/records'), WAIT)
       .toMatchObject([{ source: { kind: 'webhook', name: 'crm' }, redrive_topic: 'orders' }])
     await fixture.request('POST', '/v1/dead-letters/orders.dlq/redrive', {})
-    expect(await fixture.attempts('crm', 1, '&state=delivered')).toMatchObject([{ offset: 1 }])
+    expect(await fixture.attempts('crm', 1, '&state=delivered')).toMatchObject([{ offset: 0 }])
     expect(received).toEqual([[expect.any(String), { id: 1 }], received[0]])
     const last = await fixture.produce('orders', '{"id":2}')
     expect((await fixture.attempts('other', 2)).map(({ offset }) => offset).sort()).toEqual([0, last])
-    expect(await read('/v1/topics/orders/records/search?header=valueOf')).toHaveLength(2)
+    expect(await read('/v1/topics/orders/records/search?header=valueOf')).toHaveLength(1)
   })
 
   it('addresses a redriven record to its webhook, and never to an internal topic', async () => {

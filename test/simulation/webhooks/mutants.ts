@@ -119,7 +119,7 @@ export const MUTANTS: readonly Mutant[] = [
   mutant(
     'only one webhook discovers a new partition',
     WORKER,
-    'subscribedTopics(webhook.definition).includes(name)',
+    'topicsReadBy(stored).includes(name)',
     'false',
   ),
   mutant(

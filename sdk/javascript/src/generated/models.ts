@@ -640,7 +640,7 @@ export type WebhookReplay = {
 
 /** The webhook replay was accepted. Its records are delivered in the background. */
 export type WebhookReplayResult = {
-  /** The number of offsets selected for replay. Only records that match the webhook's filters are sent. */
+  /** The number of offsets selected for replay. Only records that match the webhook's filters are sent, and each once even if an earlier replay has queued it. Records that are no longer stored are not counted. */
   "offsets": number
 }
 
@@ -1357,6 +1357,7 @@ export type WebhookAttempt = {
   "topic"?: string
   "partition"?: number
   "offset"?: number
+  "deadLetter"?: WebhookAttemptDeadLetter
   /** The number of this webhook delivery attempt, starting at 1. */
   "attempt"?: number
   /** The result of the webhook delivery attempt: `delivered`, `failed` (will be retried), `throttled` (postponed), `gone` (410 response) or `dead` (dead-lettered). Circuit breaker events use `opened` and `closed`. */
@@ -1629,6 +1630,13 @@ export type WebhookMissed = {
   "lastAt": string | null
   /** The number of records that were deleted before the webhook could read them, by a user or because disk space was low. It includes records that the webhook would have filtered out. */
   "unread": number
+}
+
+/** The dead letter from which a redrive or replay read the record of this webhook delivery attempt. */
+export type WebhookAttemptDeadLetter = {
+  "topic": string
+  "partition": number
+  "offset": number
 }
 
 export type CheckLevel = {

@@ -1097,6 +1097,8 @@ export type RedriveRequest = {
 export type RedriveCount = {
   "topic": string
   "records": number
+  /** The only reader of the topic that got the records, such as `webhook crm`. Nothing was written to the topic. */
+  "reader"?: string
 }
 
 /** The progress that one redrive request made. */
@@ -1105,12 +1107,14 @@ export type RedriveResult = {
   "sent": (RedriveCount)[]
   /** The records that stay pending until you confirm their destination with `only_to`. */
   "unconfirmed": (RedriveCount)[]
-  /** A share group's dead letters that stay pending because their original record was not read. */
+  /** The records that stay pending for another reason, such as a deleted original or other readers of the source topic. */
   "unread": (FailureReason)[]
   /** The number of records that were skipped because they need `include_unverified`. */
   "unverified": number
   /** The number of records that were skipped because they need `to`. */
   "unroutable": number
+  /** The offsets that the request selected. Pass those of a dry run as `ranges` to redrive no newer dead letter. */
+  "selected": (RedriveRange)[]
   /** Pass this value as `ranges` to continue. Empty when the redrive is complete. */
   "remaining": (RedriveRange)[]
 }
@@ -4474,8 +4478,15 @@ export type WebhookReplay = {
 
 /** The webhook replay was accepted. Its records are delivered in the background. */
 export type WebhookReplayResult = {
-  /** The number of offsets selected for replay. Only records that match the webhook's filters are sent. */
+  /** The number of offsets selected for replay. Only records that match the webhook's filters are sent, and each once even if an earlier replay has queued it. Records that are no longer stored are not counted. */
   "offsets": number
+}
+
+/** The dead letter from which a redrive or replay read the record of this webhook delivery attempt. */
+export type WebhookAttemptDeadLetter = {
+  "topic": string
+  "partition": number
+  "offset": number
 }
 
 /** A delivery attempt, or another event in the webhook's history. */
@@ -4495,6 +4506,7 @@ export type WebhookAttempt = {
   "topic"?: string
   "partition"?: number
   "offset"?: number
+  "dead_letter"?: WebhookAttemptDeadLetter
   /** The number of this webhook delivery attempt, starting at 1. */
   "attempt"?: number
   /** The result of the webhook delivery attempt: `delivered`, `failed` (will be retried), `throttled` (postponed), `gone` (410 response) or `dead` (dead-lettered). Circuit breaker events use `opened` and `closed`. */
@@ -4527,7 +4539,7 @@ export type AttemptPage = {
   "next": string | null
 }
 
-/** The webhook request, rebuilt from the source record with the webhook's current settings. Null if the record was deleted, or the entry is not a delivery attempt. */
+/** The webhook request, rebuilt from the source record or its dead letter with the webhook's current settings. Null if the record was deleted, or the entry is not a delivery attempt. */
 export type WebhookRequest = {
   /** The headers of the webhook request, without signatures. Credentials are redacted. */
   "headers": {

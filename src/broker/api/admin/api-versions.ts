@@ -1,4 +1,5 @@
 import { CLI_CLIENT_ID, LINK_CLIENT_ID_PREFIX } from '../../../model/broker/link.ts'
+import { ADMIN_API_CLIENT_ID } from '../../../model/broker/redrive.ts'
 import { PRIVATE_APIS } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { defaultApiVersionsResponse } from '../../../protocol/generated/index.ts'
@@ -34,8 +35,9 @@ export function apiVersionsHandler({
     }
     // Every version has the client ID, also version 0, to which a link falls back after a lost connection.
     const isLink = context.clientId?.startsWith(LINK_CLIENT_ID_PREFIX) === true
-    const apis =
-      isLink || context.clientId === CLI_CLIENT_ID ? [...advertisedApis(), ...PRIVATE_APIS] : advertisedApis()
+    const isOwnClient =
+      isLink || context.clientId === CLI_CLIENT_ID || context.clientId === ADMIN_API_CLIENT_ID
+    const apis = isOwnClient ? [...advertisedApis(), ...PRIVATE_APIS] : advertisedApis()
     return {
       ...response,
       ...advertisedFeaturesOf(apis, context.apiVersion, metadata.image),

@@ -5,6 +5,7 @@ import { GROUP_CHECKS } from './group-checks.ts'
 import { GROUP_PROTOCOL_CHECKS } from './group-protocol-checks.ts'
 import { LINK_CHECKS } from './link-checks.ts'
 import { DATA_CHECKS } from './produce-fetch-checks.ts'
+import { REDRIVE_CHECKS } from './redrive-checks.ts'
 import type { RequestCheck, RequestCheckDependencies } from './request-check.ts'
 import { SECURITY_CHECKS } from './security-checks.ts'
 import { TOPIC_CHECKS } from './topic-checks.ts'
@@ -23,6 +24,7 @@ const CHECKS = {
   ...ADMIN_CHECKS,
   ...SECURITY_CHECKS,
   ...LINK_CHECKS,
+  ...REDRIVE_CHECKS,
 }
 
 /**

@@ -200,6 +200,8 @@ export interface CommitCommand extends MemberCommand {
   readonly retentionMs: number
   /** True if the request version is too old for members of consumer and streams groups. */
   readonly predatesMemberEpochs?: boolean
+  /** Set if the broker adds to the progress of a redrive, instead of replacing it. */
+  readonly isMerged?: boolean
   readonly offsets: readonly OffsetToCommit[]
 }
 

@@ -1,5 +1,11 @@
 import { getOrCreate } from '../../../base/collections.ts'
 import { COPIED_OFFSET_EPOCH, RELEASED_OFFSET_EPOCH } from '../../../model/broker/link.ts'
+import { redriveGroupId } from '../../../model/formats/dead-letter-topics.ts'
+import {
+  REDRIVE_METADATA_BYTES_MAX,
+  REDRIVE_PROGRESS_RETENTION_MS,
+  RedrivenOffsets,
+} from '../../../model/formats/redriven-offsets.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
 import { extendSession } from './classic/rebalance.ts'
 import { belongsToCurrentTopic, belongsToDeletedTopic } from './deleted-topic-offsets.ts'
@@ -32,6 +38,7 @@ export function commitGroupOffsets(
   if (error !== 'NONE') return commitFailure(command, error)
   const member = group.members.get(command.memberId)
   if (member !== undefined) extendSession(group, member, decision)
+  if (command.isMerged) return mergeRedriveProgress(group, command, decision)
   const expireTimestampMs = command.retentionMs < 0 ? -1 : decision.context.wallMs + command.retentionMs
   return writeOffsets(group, command.offsets, expireTimestampMs, decision)
 }
@@ -69,7 +76,34 @@ export function commitTransactionalOffsets(
   }
   if (error !== 'NONE') return commitFailure(command, error)
   decision.producer = { id: command.producerId, epoch: command.producerEpoch }
-  return writeOffsets(group, command.offsets, -1, decision)
+  const { offsets } = command
+  if (offsets.length === 1 && group.id === redriveGroupId(offsets[0]!.topic))
+    return mergeRedriveProgress(group, command, decision)
+  return writeOffsets(group, offsets, -1, decision)
+}
+
+/**
+ * Adds the one offset of a commit to the stored progress of a redrive. Redrives and webhook replays can run at the
+ * same time, and neither may make the dead letters of the other pending again.
+ */
+function mergeRedriveProgress(
+  group: Group,
+  command: CommitCommand | TransactionalCommitCommand,
+  decision: GroupDecisionBuilder,
+): CommitReply {
+  const added = command.offsets[0]!
+  if (added.metadata.length > REDRIVE_METADATA_BYTES_MAX)
+    return commitFailure(command, 'OFFSET_METADATA_TOO_LARGE')
+  // Only one of the two commits would take effect.
+  if (command.kind === 'commit' && group.offsets.isPending(added.topic, added.partition))
+    return commitFailure(command, 'UNSTABLE_OFFSET_COMMIT')
+  const merged = new RedrivenOffsets(added.offset, added.metadata)
+  const stored = group.offsets.get(added.topic, added.partition)
+  if (stored !== undefined && belongsToCurrentTopic(added.topic, stored, () => added.topicId))
+    merged.addAll(new RedrivenOffsets(stored.offset, stored.metadata))
+  const offset = { ...added, offset: merged.firstPending, metadata: merged.metadata }
+  const expireTimestampMs = decision.context.wallMs + REDRIVE_PROGRESS_RETENTION_MS
+  return writeOffsets(group, [offset], expireTimestampMs, decision, REDRIVE_METADATA_BYTES_MAX)
 }
 
 /**
@@ -82,12 +116,13 @@ function writeOffsets(
   offsets: readonly OffsetToCommit[],
   expireTimestampMs: number,
   decision: GroupDecisionBuilder,
+  metadataLengthMax = decision.config.offsetMetadataLengthMax,
 ): CommitReply {
   const hasExpiry = expireTimestampMs !== -1
   const isInTransaction = decision.producer !== null
   let growthBytes = 0
   const errors = offsets.map(({ topic, topicId, partition, offset, leaderEpoch, metadata }): ErrorName => {
-    if (metadata.length > decision.config.offsetMetadataLengthMax) return 'OFFSET_METADATA_TOO_LARGE'
+    if (metadata.length > metadataLengthMax) return 'OFFSET_METADATA_TOO_LARGE'
     const addedBytes = group.offsets.growthBytes(topic, partition, metadata, isInTransaction)
     if (addedBytes > 0) {
       const { memory } = group.offsets

@@ -114,6 +114,7 @@ export class ShareStateClient {
       startOffset,
       runs,
       deadLetters,
+      ...(write.isReopening && { isReopening: true }),
     })
     if (!('error' in reply)) return 'stored'
     if (reply.error === 'blocked')

@@ -51,7 +51,11 @@ interface Commands {
   /** `startOffset` applies if none is stored. State from `endOffset` on is discarded. */
   load: PartitionId & LogRange & { readonly stateEpoch: number }
   write: PartitionId &
-    ShareProgress & { readonly stateEpoch: number; readonly deadLetters: RoutedDeadLetters | null }
+    ShareProgress & {
+      readonly stateEpoch: number
+      readonly deadLetters: RoutedDeadLetters | null
+      readonly isReopening?: boolean
+    }
 }
 
 interface Queries {

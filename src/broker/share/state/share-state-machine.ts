@@ -139,6 +139,13 @@ export class ShareStateMachine
     const current = this.table.get(command)
     if (current?.stateEpoch !== command.stateEpoch) return FENCED
     const account = this.#memory.state.of(user)
+    if (command.isReopening) {
+      if (!account.canGrow(2 * runs.length * RUN_BYTES)) return OUT_OF_MEMORY
+      // The first event moves the start offset back. The state epoch stays, because the sender's window is current.
+      const id = { groupId, topicId, partition }
+      const reopened = { kind: 'reopened', ...id, stateEpoch: current.stateEpoch, run: runs[0]! } as const
+      return { reply: STORED, events: [reopened, { kind: 'patch', ...id, startOffset, runs }] }
+    }
     // Each changed run can split a stored one. A write that adds no runs is always accepted.
     if (!account.fits(2 * runs.length * RUN_BYTES)) {
       const addedCount = patchProgress(current, command).runs.length - current.runs.length

@@ -62,6 +62,8 @@ export interface ShareStateWrite {
   readonly startOffset: number
   /** The offsets that change, ascending and without overlap. */
   readonly runs: readonly StateRun[]
+  /** Set if `runs` are finished records that a redrive makes available again. They can precede the start offset. */
+  readonly isReopening?: boolean
   /** Written exactly once if the change is stored. `runs` must archive their offsets. */
   readonly deadLetters?: readonly ShareDeadLetter[]
 }

@@ -22,19 +22,22 @@ interface RedriveProps {
   readonly reason?: string
 }
 
+type Ranges = NonNullable<RedriveRequest['ranges']>
+
 interface RedriveValues {
   to: string
   copyFrom: string
   includeUnverified: boolean
   reason: string
   onlyTo: string[] | undefined
+  /** The offsets that the user has selected, or seen counted. Newer dead letters are not redriven. */
+  ranges: Ranges | undefined
 }
 
 /** The button that sends dead letters back for processing. */
 export function RedriveAction({ topic, label, letters, reason = '' }: RedriveProps) {
   const pending = letters?.filter(({ redriven }) => !redriven)
   const targets = [...new Set(pending?.map(({ redrive_topic }) => redrive_topic))]
-  const ranges = pending?.map(({ partition, offset }) => ({ partition, offset, end: offset + 1 }))
   return (
     <Action
       label={label}
@@ -47,6 +50,9 @@ export function RedriveAction({ topic, label, letters, reason = '' }: RedrivePro
       ]}
       disabledReason={pending?.length === 0 ? 'These records have already been redriven.' : null}
       initial={{
+        ranges: pending?.map(({ partition, offset }) => ({ partition, offset, end: offset + 1 })) as
+          | Ranges
+          | undefined,
         to: '',
         copyFrom: '',
         includeUnverified: false,
@@ -59,7 +65,7 @@ export function RedriveAction({ topic, label, letters, reason = '' }: RedrivePro
             <TextField label="Only if the reason contains" placeholder="Any reason" {...bind('reason')} />
           )}
           <DestinationFields targets={targets} bind={bind} {...form} />
-          {!pending && !form.values.to && <Destinations topic={topic} {...form} />}
+          {!pending && <Destinations topic={topic} {...form} />}
           <CheckField
             label="Include unverified records, which any writer of this topic could have forged"
             {...bind('includeUnverified')}
@@ -76,10 +82,11 @@ export function RedriveAction({ topic, label, letters, reason = '' }: RedrivePro
           record: pending?.map(recordId),
         })
       }
-      submit={({ to, copyFrom, includeUnverified, reason, onlyTo = [] }) => {
-        if (!to && !ranges && onlyTo.length === 0) throw new Error('Select or enter a destination.')
+      submit={({ to, copyFrom, includeUnverified, reason, onlyTo = [], ranges }) => {
+        if (ranges === undefined) throw new Error('Wait until the records are counted.')
+        if (!to && !pending && onlyTo.length === 0) throw new Error('Select or enter a destination.')
         const selection = {
-          ...(ranges && { ranges }),
+          ranges,
           ...(to ? { to, copy_from: copyFrom ? [copyFrom] : [] } : { only_to: onlyTo }),
         }
         return redrive(topic, { reason, include_unverified: includeUnverified, ...selection }).finally(
@@ -106,7 +113,7 @@ function DestinationFields({
         hint={
           targets.includes(null)
             ? 'A record has no source topic to return to, so choose one.'
-            : "Default: the consumer group's retry topic, or else the source topic. Kafka consumers of that topic receive the record again."
+            : 'Default: only the consumer group, webhook or share group that failed. Every reader of a topic that you enter receives the record.'
         }
         {...bind('to')}
       />
@@ -123,50 +130,83 @@ function DestinationFields({
 
 /**
  * Previews the destination topics of a dead-letter redrive. Any writer of the dead-letter topic can forge
- * them, so the redrive uses only those that the user leaves checked.
+ * them, so the redrive uses only those that the user leaves checked. It ends where the preview has ended.
  */
 function Destinations({
   topic,
-  values: { reason, onlyTo = [] },
+  values: { to, reason, onlyTo = [] },
   set,
 }: { readonly topic: string } & Omit<Form<RedriveValues>, 'bind'>) {
   const query = useQuery(
     [reason],
     async (signal) => ({
-      data: (await redrive(topic, { reason, dry_run: true, include_unverified: true }, signal)).counts,
+      data: await redrive(topic, { reason, dry_run: true, include_unverified: true }, signal),
     }),
     { refreshMs: null, debounceMs: 200 },
   )
   // A reload after a failed attempt must keep the user's selection.
-  useLayoutEffect(() => set({ onlyTo: query.data && [...query.data.keys()] }), [query.data === undefined])
+  useLayoutEffect(
+    () => set({ onlyTo: query.data && [...query.data.counts.keys()], ranges: query.data?.selected }),
+    [query.data === undefined],
+  )
   return (
     <Loaded query={query}>
-      {(counts) =>
-        counts.size === 0 ? (
-          <Notice>No pending record matches and can return to its source topic.</Notice>
+      {({ counts, readers, unread, unroutable }) =>
+        to ? (
+          <Notice>
+            Sends up to{' '}
+            {formatCount(
+              [...counts.values(), ...unread.values()].reduce((a, b) => a + b, unroutable),
+              'record',
+            )}
+            .
+          </Notice>
         ) : (
-          [...counts].map(([name, count]) => (
-            <CheckField
-              key={name}
-              label={`Send ${formatCount(count, 'record')} to ${name}`}
-              value={onlyTo.includes(name)}
-              onChange={(isChecked) =>
-                set({ onlyTo: isChecked ? [...onlyTo, name] : onlyTo.filter((other) => other !== name) })
-              }
-            />
-          ))
+          <>
+            {counts.size === 0 && (
+              <Notice>No pending record matches and can return to its source topic.</Notice>
+            )}
+            {[...counts].map(([name, count]) => (
+              <CheckField
+                key={name}
+                label={`Send ${formatCount(count, 'record')} to ${describeReaders(readers.get(name), name) ?? name}`}
+                value={onlyTo.includes(name)}
+                onChange={(isChecked) =>
+                  set({ onlyTo: isChecked ? [...onlyTo, name] : onlyTo.filter((other) => other !== name) })
+                }
+              />
+            ))}
+            {[...unread].map(([reason, count]) => (
+              <Notice key={reason} tone="warning">
+                Skips {formatCount(count, 'record')} because {reason}.
+              </Notice>
+            ))}
+          </>
         )
       }
     </Loaded>
   )
 }
 
-function RedriveOutcome({ counts, unread, unverified, unroutable }: Awaited<ReturnType<typeof redrive>>) {
+/** Names the webhooks and share groups that get a topic's dead letters. Returns null if any goes to the topic itself. */
+function describeReaders(readers: ReadonlySet<string | undefined> | undefined, topic: string): string | null {
+  if (readers === undefined || readers.has(undefined)) return null
+  return readers.size === 1 ? [...readers][0]! : `the ${readers.size} readers of ${topic} that failed`
+}
+
+function RedriveOutcome({
+  counts,
+  readers,
+  unread,
+  unverified,
+  unroutable,
+}: Awaited<ReturnType<typeof redrive>>) {
   return (
     <>
       {[...counts].map(([name, count]) => (
         <Notice key={name} tone="good">
-          Sent {formatCount(count, 'record')} to <a href={href(['topics', name])}>{name}</a>.
+          Sent {formatCount(count, 'record')} to{' '}
+          {describeReaders(readers.get(name), name) ?? <a href={href(['topics', name])}>{name}</a>}.
         </Notice>
       ))}
       {[...unread].map(([reason, count]) => (
@@ -195,7 +235,9 @@ function RedriveOutcome({ counts, unread, unverified, unroutable }: Awaited<Retu
 
 async function redrive(topic: string, request: RedriveRequest, signal: AbortSignal | null = null) {
   const counts = new Map<string, number>()
+  const readers = new Map<string, Set<string | undefined>>()
   const unread = new Map<string, number>()
+  let selected: Ranges | undefined
   let unverified = 0
   let unroutable = 0
   for (let body = request; body.ranges?.length !== 0; ) {
@@ -205,12 +247,15 @@ async function redrive(topic: string, request: RedriveRequest, signal: AbortSign
       signal,
     })
     // Only the preview has unconfirmed destinations.
-    for (const sent of [...data.sent, ...data.unconfirmed])
+    for (const sent of [...data.sent, ...data.unconfirmed]) {
       counts.set(sent.topic, (counts.get(sent.topic) ?? 0) + sent.records)
+      readers.set(sent.topic, (readers.get(sent.topic) ?? new Set<string | undefined>()).add(sent.reader))
+    }
+    selected ??= data.selected
     for (const { reason, count } of data.unread) unread.set(reason, (unread.get(reason) ?? 0) + count)
     unverified += data.unverified
     unroutable += data.unroutable
     body = { ...body, ranges: data.remaining }
   }
-  return { counts, unread, unverified, unroutable }
+  return { counts, readers, selected, unread, unverified, unroutable }
 }

@@ -198,7 +198,7 @@ export function Replay({ id, label = 'Replay' }: { readonly id: string; readonly
         offsets === 0 ? (
           <Notice title="Nothing to replay">
             {scope === 'failed'
-              ? 'No failed records remain in this time range. Records that a retry has delivered are not sent again.'
+              ? 'No failed records remain in this time range. Records that were delivered, replayed or redriven since are not sent again.'
               : 'The topics have no records in this time range.'}
           </Notice>
         ) : (
@@ -220,12 +220,14 @@ export function Resend({ id, message }: { readonly id: string; readonly message:
       description={`Sends the record again with the message ID ${message}.`}
       permission={['write', 'webhook', id]}
       command={() => cliCommand('webhook replay', [id], { message })}
-      submit={(_, header) =>
-        api.POST('/v1/webhooks/{id}/replay', {
+      submit={async (_, header) => {
+        const { data } = await api.POST('/v1/webhooks/{id}/replay', {
           params: { path: { id }, header },
           body: { messages: [message] },
         })
-      }
+        if (data.offsets === 0)
+          throw new Error('No longer stored: the record was deleted, so it cannot be sent again.')
+      }}
       success="Record queued"
     />
   )

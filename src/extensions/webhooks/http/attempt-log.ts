@@ -26,6 +26,10 @@ export interface LoggedAttempt {
   readonly offset: number
   readonly state: AttemptState
   readonly next: string | null
+  readonly at: string
+  readonly duration_ms: number
+  /** Set if the record was read from its dead letter. */
+  readonly dead_letter?: { readonly topic: string; readonly partition: number; readonly offset: number }
 }
 
 /** An entry in a webhook's history: a delivery attempt or another event. `id` is its offset in the topic. */

@@ -1,16 +1,18 @@
 import { parseRfc3339, TIMESTAMP_REQUIREMENT } from '../../../base/rfc3339.ts'
 import type { QueryOf } from '../../../endpoint/define-route.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../../model/formats/scheduled-webhook-records.ts'
-import { SERVICE_ACTOR } from '../../../state-machine/service/service-access.ts'
+import type { SourceRecord } from '../../../state-machine/service/service-machine.ts'
 import { mapCredentials, REDACTED } from '../credentials.ts'
+import { subscribedTopics } from '../definition.ts'
 import { RecordFilter } from '../filter/record-filter.ts'
 import { buildWebhookRequest } from '../message/build-request.ts'
 import { messageIdOf } from '../message/message-id.ts'
 import type { Webhook, WebhookState } from '../state/commands.ts'
-import { deliveredMessageId, withoutForgedHeaders } from '../worker/broker-headers.ts'
+import { deliveredMessageId } from '../worker/broker-headers.ts'
 import type { AttemptLogEntry } from './attempt-log.ts'
 import type { ATTEMPTS_QUERY } from './delivery-schemas.ts'
-import { badRequest, notReady, WebhookError } from './problems.ts'
+import { badRequest, WebhookError } from './problems.ts'
+import { StoredMessages } from './stored-messages.ts'
 import type { WebhookFacade } from './webhook-facade.ts'
 
 /** The time limit for searching the attempt log in one request. */
@@ -63,26 +65,21 @@ export async function getAttempt(
 }
 
 /**
- * Rebuilds the request of a delivery attempt from the source record, which is read as the webhook's owner. Returns
+ * Rebuilds the request of a delivery attempt from the source record or dead letter that it sent. Returns
  * null if the record no longer exists. The result has no signatures, because a reader could send them to the receiver.
  */
 export async function rebuildRequest(webhooks: WebhookFacade, state: WebhookState, attempt: AttemptLogEntry) {
-  const { definition, owner } = state.webhook
+  const { definition } = state.webhook
   if (attempt.type !== 'attempt') return null
-  const { topic, partition, offset } = attempt
+  const { topic, dead_letter: letter } = attempt
   const isCall = topic === WEBHOOK_CALLS_TOPIC
-  const { sourceTopics } = webhooks.components
-  const found = sourceTopics.find(topic)
-  // The owner is authorized only for the webhook's current topics.
-  if (found === null || partition >= found.partitionCount || !(isCall || definition.topics.includes(topic)))
-    return null
+  if (!subscribedTopics(definition).includes(topic)) return null
   requireOwnerAccess(state)
-  const source = { topicId: found.topicId, partition }
-  const page = await sourceTopics.read(source, offset, () => [isCall ? SERVICE_ACTOR : owner])
-  if (page === null) throw notReady()
-  const [stored] = page.records
-  if (stored?.offset !== offset) return null
-  const record = withoutForgedHeaders({ source, topic, ...stored }, webhooks.port.keyring)
+  const messages = new StoredMessages(webhooks, state.webhook)
+  let record: SourceRecord | undefined
+  for await (const found of letter ? messages.deadLetters([letter]) : messages.records([attempt]))
+    record = found.record
+  if (record === undefined) return null
   const filter = RecordFilter.compile(definition)
   const id = messageIdOf(record)
   if (typeof filter === 'string' || filter.isForeign(record) || id !== attempt.message) return null

@@ -12,8 +12,8 @@ import {
   WEBHOOK_TEST_REQUEST_SCHEMA,
   WEBHOOK_TEST_RESULT_SCHEMA,
 } from './delivery-schemas.ts'
-import { expectReply, stateOf } from './problems.ts'
-import { needsAttemptSearch, resolveReplays } from './resolve-replays.ts'
+import { stateOf } from './problems.ts'
+import { Replay } from './replay.ts'
 import { WEBHOOK_ROUTE_DOCS } from './route-docs.ts'
 import { sendTestEvent } from './send-test-event.ts'
 import type { WebhookFacade } from './webhook-facade.ts'
@@ -43,21 +43,16 @@ const replayWebhook = defineRoute('POST', '/v1/webhooks/:id/replay', {
   ...webhookAccess('write'),
   body: WEBHOOK_REPLAY_SCHEMA,
   responseSchemas: { 200: WEBHOOK_REPLAY_RESULT_SCHEMA },
-  longPolls: needsAttemptSearch,
+  longPolls: true,
   async handle(request, webhooks: WebhookFacade) {
     const { id } = request.parameters
     const state = stateOf(await webhooks.get(id))
     requireOwnerAccess(state)
-    const replays = await resolveReplays(
-      request.body,
-      state,
-      webhooks.components.sourceTopics,
-      webhooks.attemptLog,
-    )
-    if (replays.length === 0) return jsonResponse(200, { offsets: 0 })
+    const replay = new Replay(webhooks, state)
+    await replay.resolve(request.body)
+    if (replay.replays.length === 0) return jsonResponse(200, { offsets: 0 })
     requireAccess(request, { operation: 'write', type: 'webhook', name: id })
-    const reply = await webhooks.submit({ kind: 'replay', id, replays }, request)
-    return jsonResponse(200, { offsets: expectReply(reply, 'replayed').offsetCount })
+    return jsonResponse(200, { offsets: await replay.submit(request) })
   },
 })
 

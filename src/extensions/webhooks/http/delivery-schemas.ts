@@ -88,7 +88,7 @@ export const WEBHOOK_REPLAY_RESULT_SCHEMA = exactObject('WebhookReplayResult', {
   description: 'The webhook replay was accepted. Its records are delivered in the background.',
   properties: {
     offsets: nonNegativeInteger(
-      "The number of offsets selected for replay. Only records that match the webhook's filters are sent.",
+      "The number of offsets selected for replay. Only records that match the webhook's filters are sent, and each once even if an earlier replay has queued it. Records that are no longer stored are not counted.",
     ),
   },
 })
@@ -130,6 +130,11 @@ const ATTEMPT = exactObject('WebhookAttempt', {
     topic: WEBHOOK_TOPIC_SCHEMA,
     partition: COUNT_SCHEMA,
     offset: COUNT_SCHEMA,
+    dead_letter: exactObject('WebhookAttemptDeadLetter', {
+      description:
+        'The dead letter from which a redrive or replay read the record of this webhook delivery attempt.',
+      properties: { topic: WEBHOOK_TOPIC_SCHEMA, partition: COUNT_SCHEMA, offset: COUNT_SCHEMA },
+    }),
     attempt: nonNegativeInteger('The number of this webhook delivery attempt, starting at 1.'),
     state: enumOf(
       [...ATTEMPT_STATES, 'opened', 'closed'],
@@ -186,7 +191,7 @@ export const ATTEMPT_DETAIL_SCHEMA = exactObject('WebhookAttemptDetail', {
       }),
       type: ['object', 'null'],
       description:
-        "The webhook request, rebuilt from the source record with the webhook's current settings. Null if the record was deleted, or the entry is not a delivery attempt.",
+        "The webhook request, rebuilt from the source record or its dead letter with the webhook's current settings. Null if the record was deleted, or the entry is not a delivery attempt.",
     },
   },
 })

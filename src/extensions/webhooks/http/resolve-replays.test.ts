@@ -1,10 +1,8 @@
 import { expect, it } from 'vitest'
-import { ManualEnvironment } from '../../../base/environment.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { SourceTopics } from '../../../state-machine/service/input/source-topics.ts'
 import type { WebhookState } from '../state/commands.ts'
-import { AttemptLog } from './attempt-log.ts'
-import { type ReplayRequest, resolveReplays } from './resolve-replays.ts'
+import { type ReplayRequest, selectRanges } from './resolve-replays.ts'
 
 const source = { topicId: 'topic of orders ' as Uuid, partition: 0 }
 
@@ -25,8 +23,7 @@ async function replayRanges(request: ReplayRequest, isApart: boolean): Promise<u
   const webhook = { id: 'shop', version: '1', definition, secrets: [], pause: null, failingSinceMs: null }
   const positions = [{ source, offset: 7, isDetached: isApart }]
   const state: WebhookState = { webhook, status: null, positions }
-  const log = new AttemptLog(TOPICS, new ManualEnvironment())
-  const replays = await resolveReplays(request, state, TOPICS, log)
+  const replays = await selectRanges(request, state, TOPICS)
   return replays.map(({ startOffset, endOffset }) => [startOffset, endOffset])
 }
 

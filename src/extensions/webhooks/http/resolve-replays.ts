@@ -8,6 +8,7 @@ import type { PartitionReplay, Webhook, WebhookState } from '../state/commands.t
 import type { AttemptLog, LoggedAttempt } from './attempt-log.ts'
 import type { WEBHOOK_REPLAY_SCHEMA } from './delivery-schemas.ts'
 import { badRequest, notReady } from './problems.ts'
+import type { Position } from './stored-messages.ts'
 
 /** The body of a replay request, which selects the records to deliver to a webhook again. */
 export type ReplayRequest = JsonOf<typeof WEBHOOK_REPLAY_SCHEMA>
@@ -19,11 +20,11 @@ interface ParsedReplayRequest extends Omit<ReplayRequest, 'since' | 'until'> {
 }
 
 /** The maximum number of records that a replay can select by status or message ID. */
-const RECORDS_MAX = 10_000
+export const RECORDS_MAX = 10_000
 /** The maximum number of distinct message IDs tracked during a search of the attempt log. */
 const SEEN_MESSAGES_MAX = 200_000
-/** The time limit for searching a webhook's logged delivery attempts for records to replay. */
-const SEARCH_TIMEOUT_MS = 20_000
+/** The time limit for searching a webhook's logged delivery attempts, or its dead letters, for records to replay. */
+export const SEARCH_TIMEOUT_MS = 20_000
 
 /**
  * Returns whether a replay selects records by status or message ID, which requires searching the attempt log.
@@ -32,18 +33,29 @@ export function needsAttemptSearch({ status, messages }: ReplayRequest): boolean
   return status !== undefined || messages !== undefined
 }
 
-/** Validates a replay request and resolves it to offsets in each partition. */
-export async function resolveReplays(
+/** Validates a replay request without `status` and `messages`, and resolves it to a range in each partition. */
+export async function selectRanges(
   request: ReplayRequest,
   state: WebhookState,
   topics: SourceTopics,
-  log: AttemptLog,
 ): Promise<readonly PartitionReplay[]> {
+  return resolveRanges(parseReplayRequest(request, state), state, topics)
+}
+
+/** Validates a replay request with `status` or `messages`, and resolves to the latest attempt of each message. */
+export async function selectAttempts(
+  request: ReplayRequest,
+  state: WebhookState,
+  log: AttemptLog,
+): Promise<readonly LoggedAttempt[]> {
+  return findAttempts(parseReplayRequest(request, state), state.webhook, log)
+}
+
+function parseReplayRequest(request: ReplayRequest, state: WebhookState): ParsedReplayRequest {
   const parsed = { ...request, sinceMs: parseRfc3339(request.since), untilMs: parseRfc3339(request.until) }
   const error = validateReplayRequest(request, parsed, state)
   if (error !== null) throw badRequest(error)
-  if (!needsAttemptSearch(request)) return resolveRanges(parsed, state, topics)
-  return replaysOfOffsets(await findAttemptedOffsets(parsed, state.webhook, log), topics)
+  return parsed
 }
 
 function validateReplayRequest(
@@ -128,20 +140,17 @@ async function resolveRange(
   }
 }
 
-/** The location of a record that was found in the attempt log. */
-type AttemptedOffset = Pick<LoggedAttempt, 'topic' | 'partition' | 'offset'>
-
 /**
  * Searches the attempt log for the requested message IDs, or for messages that failed and were not delivered
  * later.
  */
-async function findAttemptedOffsets(
+async function findAttempts(
   parsed: ParsedReplayRequest,
   webhook: Webhook,
   log: AttemptLog,
-): Promise<readonly AttemptedOffset[]> {
+): Promise<readonly LoggedAttempt[]> {
   const { topic, partition, messages, status, sinceMs, untilMs } = parsed
-  const attempted: AttemptedOffset[] = []
+  const attempted: LoggedAttempt[] = []
   const remainingIds = messages === undefined ? null : new Set(messages)
   /** The messages whose latest attempt has been visited. */
   const seenIds = new Set<string>()
@@ -149,7 +158,7 @@ async function findAttemptedOffsets(
     { webhooks: [webhook], sinceMs, beforeOffset: null, timeoutMs: SEARCH_TIMEOUT_MS },
     (attempt) => {
       if (attempt.type !== 'attempt' || seenIds.has(attempt.message)) return true
-      const { message, offset, state } = attempt
+      const { message, state } = attempt
       if (remainingIds !== null && !remainingIds.has(message)) return true
       const atMs = Date.parse(attempt.at)
       if (status === 'failed' && state !== 'delivered' && untilMs !== null && atMs >= untilMs) return true
@@ -160,8 +169,7 @@ async function findAttemptedOffsets(
         status === undefined || state === 'dead' || (state === 'failed' && attempt.next !== null)
       const isPartitionMatch =
         (topic ?? attempt.topic) === attempt.topic && (partition ?? attempt.partition) === attempt.partition
-      if (isStatusMatch && isPartitionMatch)
-        attempted.push({ topic: attempt.topic, partition: attempt.partition, offset })
+      if (isStatusMatch && isPartitionMatch) attempted.push(attempt)
       return attempted.length <= RECORDS_MAX && seenIds.size < SEEN_MESSAGES_MAX && remainingIds?.size !== 0
     },
   )
@@ -182,8 +190,8 @@ async function findAttemptedOffsets(
 }
 
 /** Returns replays of individual offsets, omitting offsets that are no longer in their partition. */
-async function replaysOfOffsets(
-  attempted: readonly AttemptedOffset[],
+export async function replaysOfOffsets(
+  attempted: readonly Position[],
   topics: SourceTopics,
 ): Promise<readonly PartitionReplay[]> {
   const replays: PartitionReplay[] = []
@@ -196,10 +204,13 @@ async function replaysOfOffsets(
     if (end === null) throw notReady()
     const candidates = new Set(group.map(({ offset }) => offset))
     const offsets = [...candidates].filter((offset) => offset >= end.startOffset && offset < end.endOffset)
-    // The range is empty, so only the listed offsets are read.
-    const from = Math.min(...offsets)
-    if (offsets.length > 0)
-      replays.push({ source, startOffset: from, endOffset: from, offsets: offsets.sort((a, b) => a - b) })
+    if (offsets.length > 0) replays.push({ source, ...listedRange(offsets) })
   }
   return replays
+}
+
+/** Returns the fields of a replay of individual offsets. Its range is empty, so only the listed offsets are read. */
+export function listedRange(offsets: readonly number[]): Omit<PartitionReplay, 'source'> {
+  const sorted = offsets.toSorted((a, b) => a - b)
+  return { startOffset: sorted[0] ?? 0, endOffset: sorted[0] ?? 0, offsets: sorted }
 }

@@ -1,10 +1,10 @@
 import { sumBy } from '../../../base/collections.ts'
 import { defineRoute, type UnboundRoute } from '../../../endpoint/define-route.ts'
 import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
-import { exactObject, type JsonOf } from '../../../endpoint/json-schemas.ts'
+import { boolean, exactObject, type JsonOf } from '../../../endpoint/json-schemas.ts'
 import { formatEtag } from '../../../endpoint/version-condition.ts'
 import type { PortalApi } from '../../../state-machine/service/define-service.ts'
-import { mapCredentials, REDACTED } from '../credentials.ts'
+import { mapCredentials, REDACTED, webhookOrigin } from '../credentials.ts'
 import { TENANT_WEBHOOKS_MAX, WEBHOOK_FIELDS, type WebhookDefinition } from '../definition.ts'
 import type { AttemptLogEntry } from '../http/attempt-log.ts'
 import { getAttempt, listAttempts, rebuildRequest, requireOwnerAccess } from '../http/delivery-operations.ts'
@@ -14,9 +14,10 @@ import {
   WEBHOOK_REPLAY_SCHEMA,
   WEBHOOK_TEST_REQUEST_SCHEMA,
 } from '../http/delivery-schemas.ts'
-import { badRequest, expectReply, stateOf, WebhookError } from '../http/problems.ts'
+import { badRequest, stateOf, WebhookError } from '../http/problems.ts'
 import { rotateSecret, saveWebhook } from '../http/put-webhook.ts'
-import { needsAttemptSearch, resolveReplays } from '../http/resolve-replays.ts'
+import { Replay } from '../http/replay.ts'
+import { needsAttemptSearch } from '../http/resolve-replays.ts'
 import { sendTestEvent } from '../http/send-test-event.ts'
 import { EVENT_TYPES_SCHEMA } from '../http/tenant-schemas.ts'
 import type { WebhookFacade } from '../http/webhook-facade.ts'
@@ -25,6 +26,7 @@ import { SECRET_ROTATION_SCHEMA, WEBHOOK_ID_PARAMETER, WEBHOOK_ID_SCHEMA } from 
 import { publicKeyOf } from '../message/signatures.ts'
 import type { Webhook, WebhookState } from '../state/commands.ts'
 import { webhookStatus } from '../state/webhook-store.ts'
+import { ATTEMPT_TOKEN_PATTERN, AttemptTokens } from './attempt-tokens.ts'
 import { PortalAccess, type TenantSession } from './portal-access.ts'
 
 const ID_BYTES = 10
@@ -37,6 +39,9 @@ const ENDPOINT_SCHEMA = exactObject('PortalEndpoint', {
     url: WEBHOOK_FIELDS.url,
     description: WEBHOOK_FIELDS.description,
     event_types: EVENT_TYPES_SCHEMA,
+    remove_credentials: boolean(
+      'Confirms that a URL with another origin removes the custom headers and TLS settings.',
+    ),
   },
   required: ['url'],
 })
@@ -102,9 +107,14 @@ const ROUTES: readonly UnboundRoute<TenantSession>[] = [
         (await session.get(request.parameters.id)).webhook,
       )
       const input = withTenantFields(definition, request.body)
-      // The application's credentials must not reach a URL that the tenant chooses.
+      // The application's credentials must not reach a server that the tenant chooses.
       const { headers: _headers, tls: _tls, ...withoutCredentials } = input
-      const kept = input.url === definition.url ? input : withoutCredentials
+      const isSameOrigin = webhookOrigin(input) === webhookOrigin(definition)
+      if (!isSameOrigin && hasCredentials(definition) && !request.body.remove_credentials)
+        throw badRequest(
+          "this endpoint's custom headers and TLS settings cannot move to another scheme, host or port: set remove_credentials to continue without them",
+        )
+      const kept = isSameOrigin ? input : withoutCredentials
       const options = { owner, condition: { match: formatEtag(version) }, recheck, ...scope }
       const { state } = await saveWebhook(webhooks, id, kept, request, options)
       return jsonResponse(200, endpointJson(state, session))
@@ -165,10 +175,9 @@ const ROUTES: readonly UnboundRoute<TenantSession>[] = [
       // A range would read the events of all tenants.
       if (!needsAttemptSearch(request.body))
         throw badRequest('select the messages to send again: set status or messages')
-      const { components, attemptLog } = webhooks
-      const replays = await session.search(() =>
-        resolveReplays(request.body, state, components.sourceTopics, attemptLog),
-      )
+      const replay = new Replay(webhooks, state)
+      await session.search(() => replay.resolve(request.body))
+      const { replays } = replay
       if (replays.length === 0) return jsonResponse(200, { offsets: 0 })
       session.quotas.spend(
         scope.asTenant,
@@ -176,8 +185,7 @@ const ROUTES: readonly UnboundRoute<TenantSession>[] = [
         sumBy(replays, ({ offsets }) => offsets.length),
       )
       await session.recheck()
-      const reply = await webhooks.submit({ kind: 'replay', id, replays, ...scope }, request)
-      return jsonResponse(200, { offsets: expectReply(reply, 'replayed').offsetCount })
+      return jsonResponse(200, { offsets: await replay.submit(request, scope) })
     },
   }),
   defineRoute('GET', '/api/attempts', {
@@ -185,26 +193,36 @@ const ROUTES: readonly UnboundRoute<TenantSession>[] = [
     query: {
       ...ATTEMPTS_QUERY,
       limit: { ...ATTEMPTS_QUERY.limit, maximum: PAGE_ATTEMPTS_MAX },
+      cursor: { ...ATTEMPTS_QUERY.cursor, pattern: `^(${ATTEMPT_TOKEN_PATTERN})?$` },
       endpoint: WEBHOOK_ID_SCHEMA,
     },
     async handle(request, session: TenantSession) {
       const { endpoint } = request.query
       const states = endpoint === undefined ? await session.list(request) : [await session.get(endpoint)]
       const selected = states.map(({ webhook }) => webhook)
+      const tokens = new AttemptTokens(session)
+      const cursor = request.query.cursor && tokens.offsetOf(request.query.cursor)
       const { attempts, next } = await session.search(() =>
-        listAttempts(session.webhooks, selected, request.query),
+        listAttempts(session.webhooks, selected, { ...request.query, cursor }),
       )
-      return jsonResponse(200, { attempts: attempts.map(attemptJson), next })
+      return jsonResponse(200, {
+        attempts: attempts.map((entry) => attemptJson(entry, tokens)),
+        next: next && tokens.tokenOf(next),
+      })
     },
   }),
   defineRoute('GET', '/api/endpoints/:id/attempts/:attempt', {
     ...TENANT_ROUTE,
-    parameters: ATTEMPT_PARAMETERS,
+    parameters: {
+      ...ATTEMPT_PARAMETERS,
+      attempt: { ...ATTEMPT_PARAMETERS.attempt, pattern: `^${ATTEMPT_TOKEN_PATTERN}$` },
+    },
     async handle({ parameters }, session: TenantSession) {
       const state = await session.get(parameters.id)
-      const attempt = await getAttempt(session.webhooks, state.webhook, parameters.attempt)
+      const tokens = new AttemptTokens(session)
+      const attempt = await getAttempt(session.webhooks, state.webhook, tokens.offsetOf(parameters.attempt))
       const request = await session.search(() => rebuildRequest(session.webhooks, state, attempt))
-      return jsonResponse(200, { attempt: attemptJson(attempt), request })
+      return jsonResponse(200, { attempt: attemptJson(attempt, tokens), request })
     },
   }),
 ]
@@ -227,6 +245,10 @@ function newEndpointId({ webhooks, link }: TenantSession): string {
     const id = `ep_${webhooks.components.environment.randomBytes(ID_BYTES).toString('hex')}`
     if (webhooks.port.partitionOf(id) === partition) return id
   }
+}
+
+function hasCredentials({ headers = {}, tls }: WebhookDefinition): boolean {
+  return tls !== undefined || Object.keys(headers).length > 0
 }
 
 /** Replaces the fields that a tenant may set. */
@@ -254,6 +276,7 @@ function endpointJson(
   return {
     id,
     url: definition.url,
+    has_credentials: hasCredentials(definition),
     description: definition.description ?? '',
     event_types: definition.event_types ?? [],
     status: webhookStatus(webhook, isBlocked),
@@ -274,8 +297,9 @@ function secretJson(webhook: Webhook, { webhooks }: TenantSession) {
 }
 
 /** Omits the fields that describe the topic. The `count` of missed records includes those of other tenants. */
-function attemptJson(entry: AttemptLogEntry): object {
+function attemptJson(entry: AttemptLogEntry, tokens: AttemptTokens): object {
   const {
+    dead_letter: _deadLetter,
     topic: _topic,
     partition: _partition,
     offset: _offset,
@@ -283,5 +307,5 @@ function attemptJson(entry: AttemptLogEntry): object {
     count: _count,
     ...shown
   }: Record<string, unknown> = { ...entry }
-  return shown
+  return { ...shown, id: tokens.tokenOf(entry.id) }
 }

@@ -5,6 +5,7 @@ import type {
   WebhookAttemptDetail,
   WebhookPage,
 } from '../../../../sdk/javascript/src/generated/paths.ts'
+import { WebhookReceiver } from '../../../../test/support/fakes/webhook-receiver.ts'
 import { WebhookFixture } from '../../../../test/support/fixtures/webhook-fixture.ts'
 
 const TOPIC = 'webhook-events'
@@ -79,6 +80,19 @@ describe('a tenant', () => {
     ).toHaveLength(1)
   })
 
+  it('pages through its attempts with IDs and cursors that reveal no offsets', async () => {
+    const joe = await openPortal('joe')
+    await joe.add('joe')
+    for (const number of [1, 2]) await send('joe', 'paid', number)
+    const all = await joe.attempts(2)
+    const first = (await joe.call<AttemptPage>('GET api/attempts?limit=1')).body
+    const second = (await joe.call<AttemptPage>(`GET api/attempts?limit=1&cursor=${first.next}`)).body
+    expect([...first.attempts, ...second.attempts]).toEqual(all)
+    for (const token of [first.next, ...all.map(({ id }) => id)]) expect(token).toMatch(/^[0-9a-f]{32}$/)
+    const kim = await openPortal('kim')
+    expect((await kim.call(`GET api/attempts?cursor=${first.next}`)).status).toBe(404)
+  })
+
   it("cannot reach another tenant's endpoint, one without a tenant, or one on another topic", async () => {
     const cat = await openPortal('cat')
     const eve = await openPortal('eve')
@@ -116,6 +130,10 @@ describe('a tenant', () => {
     const id = await fay.add('fay')
     await send('fay', 'paid', 'bad', 'reborn')
     const [attempt] = await fay.attempts(1)
+    await expect
+      .poll(async () => (await fixture.request('GET', '/v1/dead-letters/reborn.dlq')).body)
+      .toMatchObject({ records: 1 })
+    await fixture.request('POST', '/v1/topics/reborn.dlq/delete-records', { before: 'offset', offset: 1 })
     await fixture.request('DELETE', '/v1/topics/reborn')
     await fixture.broker.createTopic(fixture.client, 'reborn')
     await send('gus', 'paid', 'private', 'reborn')
@@ -127,7 +145,7 @@ describe('a tenant', () => {
     expect(await bodies('fay', 1)).toEqual(['"bad"'])
   })
 
-  it("cannot send the application's credentials to another URL", async () => {
+  it("cannot send the application's credentials to another origin, and loses them only after confirming that", async () => {
     const { url } = fixture.receiver
     await fixture.request('PUT', '/hal', {
       url: `${url}/same`,
@@ -136,13 +154,21 @@ describe('a tenant', () => {
       headers: { authorization: 'private' },
     })
     const hal = await openPortal('hal')
-    await hal.call('PUT api/endpoints/hal', { url: `${url}/same`, description: 'edited' })
+    const other = await WebhookReceiver.open()
+    onTestFinished(() => other.close())
+    const put = (body: object) => hal.call('PUT api/endpoints/hal', body)
+    expect((await put({ url: `${url}/moved`, description: 'edited' })).body).toMatchObject({
+      has_credentials: true,
+    })
+    expect((await put({ url: `${other.url}/moved` })).status).toBe(400)
     await hal.call('POST api/endpoints/hal/test')
-    await hal.call('PUT api/endpoints/hal', { url: `${url}/other` })
+    expect((await put({ url: `${other.url}/moved`, remove_credentials: true })).body).toMatchObject({
+      has_credentials: false,
+    })
     await hal.call('POST api/endpoints/hal/test')
-    const sent = async (path: string) =>
-      (await fixture.receiver.waitForRequests(path, 1))[0]!.headers.authorization
-    expect([await sent('/same'), await sent('/other')]).toEqual(['private', undefined])
+    const sent = async (receiver: WebhookReceiver) =>
+      (await receiver.waitForRequests('/moved', 1))[0]!.headers.authorization
+    expect([await sent(fixture.receiver), await sent(other)]).toEqual(['private', undefined])
   })
 
   it('has limits on its endpoints and its changes per minute', async () => {

@@ -100,6 +100,15 @@ export interface PartitionReplay {
   readonly startOffset: number
   readonly endOffset: number
   readonly offsets: readonly number[]
+  /**
+   * Set if `source` is a partition of a dead-letter topic, and `offsets` are the dead letters of records of `topic`.
+   * With `isOnce`, a dead letter that was just redelivered is left out. Needs `REDRIVE_IN_PLACE_LEVEL`.
+   */
+  readonly deadLetters?: {
+    readonly topic: string
+    readonly deadLetterTopic: string
+    readonly isOnce: boolean
+  }
 }
 
 /** The command with which the webhook worker commits a batch of delivery results atomically. */
@@ -240,7 +249,7 @@ export type WebhookReply =
   | { readonly kind: 'tenant-changed' }
   /** The links that were found, created or revoked. */
   | { readonly kind: 'links'; readonly links: readonly PortalLink[] }
-  /** The replay was accepted, and covers `offsetCount` offsets. */
+  /** The replay was accepted, and covers `offsetCount` offsets, including any that an earlier replay has queued. */
   | { readonly kind: 'replayed'; readonly offsetCount: number }
   /** The batch of webhook delivery results was applied. */
   | { readonly kind: 'accepted'; readonly droppedEventCount: number }

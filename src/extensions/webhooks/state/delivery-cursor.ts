@@ -28,6 +28,16 @@ export interface DeliveryCursor {
   readonly unfinished: ReadonlyMap<number, UnfinishedDelivery>
 }
 
+/** The first offset that a replay has not read, and its unfinished deliveries. `isSent` means that a request is in flight. */
+export interface ReplayRemainder {
+  readonly nextOffset: number
+  readonly deliveries: readonly {
+    readonly offset: number
+    readonly attempts: number
+    readonly isSent: boolean
+  }[]
+}
+
 /**
  * An incremental change to a webhook's position in a partition. It creates the named cursor if that does not
  * exist.

@@ -101,12 +101,48 @@ describe('a webhook', () => {
     const fixture = new MachineFixture()
     fixture.put('a')
     const source = { topicId: 'a topic of a test' as Uuid, partition: 0 }
-    const replays = Array.from({ length: 600 }, () => ({ source, startOffset: 0, endOffset: 1, offsets: [] }))
-    expect(fixture.execute({ kind: 'replay', id: 'a', replays })).toEqual({
-      kind: 'replayed',
-      offsetCount: 600,
-    })
-    expect(fixture.execute({ kind: 'replay', id: 'a', replays })).toEqual({ kind: 'too-many-replays' })
+    const replayFrom = (first: number) => {
+      const replays = Array.from({ length: 600 }, (_, index) => first + index).map((offset) => ({
+        source,
+        startOffset: offset,
+        endOffset: offset + 1,
+        offsets: [],
+      }))
+      return fixture.execute({ kind: 'replay', id: 'a', replays })
+    }
+    expect(replayFrom(0)).toEqual({ kind: 'replayed', offsetCount: 600 })
+    expect(replayFrom(600)).toEqual({ kind: 'too-many-replays' })
+  })
+
+  it('queues each offset once, however replays overlap', () => {
+    const source = { topicId: 'a topic of a test' as Uuid, partition: 0 }
+    const range = fc.tuple(fc.nat(20), fc.integer({ min: 1, max: 10 })).map(([start, length]) => ({
+      source,
+      startOffset: start,
+      endOffset: start + length,
+      offsets: [] as number[],
+    }))
+    const list = fc
+      .uniqueArray(fc.nat(30), { minLength: 1 })
+      .map((offsets) => ({ source, startOffset: 0, endOffset: 0, offsets }))
+    const offsetsOf = (start: number, end: number, listed: Iterable<number>) => [
+      ...listed,
+      ...Array.from({ length: end - start }, (_, index) => start + index),
+    ]
+    fc.assert(
+      fc.property(fc.array(fc.oneof(range, list), { maxLength: 8 }), (replays) => {
+        const fixture = new MachineFixture()
+        fixture.put('a')
+        for (const replay of replays) fixture.execute({ kind: 'replay', id: 'a', replays: [replay] })
+        const queued = [...fixture.machine.store.get('a')!.cursors.values()].flatMap((cursor) =>
+          offsetsOf(cursor.nextOffset, cursor.endOffset!, cursor.unfinished.keys()),
+        )
+        const requested = replays.flatMap((replay) =>
+          offsetsOf(replay.startOffset, replay.endOffset, replay.offsets),
+        )
+        expect(queued.sort()).toEqual([...new Set(requested)].sort())
+      }),
+    )
   })
 
   it('gets a new version on each change and enforces version preconditions', () => {

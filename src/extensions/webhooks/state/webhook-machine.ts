@@ -2,6 +2,7 @@ import { isSameJson, sumBy } from '../../../base/collections.ts'
 import { PageCollector } from '../../../base/page-collector.ts'
 import { validateVersionCondition } from '../../../endpoint/version-condition.ts'
 import type { ResourceWarning } from '../../../model/broker/health-report.ts'
+import { RecentRedeliveries } from '../../../model/broker/redrive.ts'
 import { isSameOwner } from '../../../model/security/owner.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
 import { type DeadLetter, routeDeadLetter } from '../../../state-machine/service/output-buffer/dead-letter.ts'
@@ -32,7 +33,6 @@ import { webhookDenialReason } from '../permissions.ts'
 import { isStatusEventOf, statusEffect, statusTopicOf } from '../status-events.ts'
 import { disabledRecord } from '../worker/attempt-record.ts'
 import type {
-  PartitionReplay,
   ProgressCommand,
   SigningSecret,
   StatusEvent,
@@ -47,6 +47,7 @@ import type {
 } from './commands.ts'
 import type { CursorUpdate } from './delivery-cursor.ts'
 import { undeliveredWarnings } from './health-warnings.ts'
+import { planReplays, rememberDeadLetters } from './replays.ts'
 import {
   applyUndeliveredChange,
   type UndeliveredChange,
@@ -88,6 +89,7 @@ export class WebhookMachine
   readonly output: OutputCapability<WebhookCommand, WebhookEvent, WebhookReply> = this
   readonly status: StatusCapability = this
   readonly store: WebhookStore
+  readonly #redelivered = new RecentRedeliveries()
 
   constructor(memory?: PartitionMemory, timeline = 0) {
     this.store = new WebhookStore(memory, timeline)
@@ -167,11 +169,16 @@ export class WebhookMachine
     requestId: number,
     context: ServiceContext,
   ): Decision {
-    const listedCount = sumBy(replays, ({ offsets }) => offsets.length)
-    const bytes = CURSOR_BYTES * replays.length + UNFINISHED_DELIVERY_BYTES * listedCount
+    const { added, dropped } = planReplays(this.store, stored, replays, this.#redelivered, () =>
+      context.uniqueId(),
+    )
+    const offsetCount = sumBy(replays, (item) => item.offsets.length + item.endOffset - item.startOffset)
+    if (added.length + dropped.length === 0) return replyWith(requestId, { kind: 'replayed', offsetCount })
+    const listedCount = sumBy(added, ({ upserted }) => upserted.length)
+    const bytes = CURSOR_BYTES * added.length + UNFINISHED_DELIVERY_BYTES * listedCount
     const isSmall = stored.replays.size === 0 && listedCount <= SMALL_REPLAY_RECORDS_MAX
     if (
-      stored.replays.size + replays.length > REPLAYS_MAX ||
+      stored.replays.size + added.length - dropped.length > REPLAYS_MAX ||
       (asTenant !== undefined &&
         !isSmall &&
         !this.store.hasSpareMemory(stored.webhook, stored.cursorBytes + bytes))
@@ -179,16 +186,16 @@ export class WebhookMachine
       return replyWith(requestId, { kind: 'too-many-replays' })
     const limit = this.store.memoryOf(stored.webhook).rejection(bytes)
     if (limit !== null) return replyWith(requestId, { kind: 'too-many', limit })
-    const updates = replays.map((replay) => replayCursorUpdate(id, replay, context.uniqueId()))
-    const events = updates.map((update): WebhookEvent => ({ kind: 'cursor-updated', update }))
+    const events = added.map((update): WebhookEvent => ({ kind: 'cursor-updated', update }))
+    for (const cursor of dropped) events.push({ kind: 'cursor-dropped', id, cursor })
     // An empty `changed` event makes the worker pick up the new cursors.
     events.push({ kind: 'changed', id, change: {} })
-    const offsetCount = listedCount + sumBy(replays, (item) => item.endOffset - item.startOffset)
     return replyWith(requestId, { kind: 'replayed', offsetCount }, events)
   }
 
   apply(event: WebhookEvent): void {
     this.store.apply(event)
+    if (event.kind === 'cursor-updated') rememberDeadLetters(this.#redelivered, event.update)
   }
 
   checkpoint(): Iterator<WebhookEvent, void> {
@@ -517,13 +524,6 @@ function initialCursorUpdate(
   const isDetached = !isAtEnd || offset < (store.sharedOffsetOf(source) ?? 0)
   const cursor = partitionKey(source)
   return { ...CURSOR_RESET, id, cursor, source, nextOffset: offset, endOffset: null, isDetached }
-}
-
-function replayCursorUpdate(id: string, replay: PartitionReplay, uniqueId: string): CursorUpdate {
-  const { source, startOffset: nextOffset, endOffset, offsets } = replay
-  const upserted = offsets.map((offset) => [offset, 0, 0] as const)
-  const cursor = `replay ${uniqueId}`
-  return { ...CURSOR_RESET, id, cursor, source, nextOffset, endOffset, isDetached: true, upserted }
 }
 
 const CURSOR_RESET = { finished: [], upserted: [], isReset: true } as const

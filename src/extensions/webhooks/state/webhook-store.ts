@@ -6,6 +6,7 @@ import { partitionKey } from '../../../state-machine/service/output-buffer/outpu
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
 import { StateMap } from '../../../state-machine/state-map.ts'
 import type { SharedOffset, Webhook, WebhookEvent, WebhookLiveStatus } from './commands.ts'
+import type { ReplayRemainder } from './delivery-cursor.ts'
 import {
   applyCursorUpdate,
   type CursorUpdate,
@@ -91,6 +92,8 @@ export class WebhookStore {
   canDecrypt: (webhook: Webhook) => boolean = () => true
   /** Returns a webhook's live delivery status, or null if it is not running. Set by the worker. */
   statusOf: (id: string) => WebhookLiveStatus | null = () => null
+  /** Returns what a replay has left to do, or undefined if it is not running. Set by the worker. */
+  remainderOf: (id: string, cursor: string) => ReplayRemainder | undefined = () => undefined
   /** Set by the worker. */
   retention: WorkerRetention | null = null
 

@@ -46,14 +46,22 @@ export interface DeliveryAttempt {
 const CONTROL_CHARACTERS = /[^\P{Cc}\t\n\r]/gu
 
 /** Builds the record that logs a delivery attempt in the webhook attempts topic. */
-export function attemptRecord({ progress, offset }: WebhookDelivery, attempt: DeliveryAttempt): EffectRecord {
+export function attemptRecord(
+  { progress, offset, origin }: WebhookDelivery,
+  attempt: DeliveryAttempt,
+): EffectRecord {
   const { outcome, atMs, durationMs, nextMs } = attempt
   return historyRecord(progress.dispatcher.webhook, 'attempt', {
     message: attempt.messageId,
     event_type: attempt.eventType,
     topic: progress.topic,
-    partition: progress.source.partition,
-    offset,
+    partition: origin?.partition ?? progress.source.partition,
+    offset: origin?.offset ?? offset,
+    dead_letter: origin && {
+      topic: progress.deadLetters?.deadLetterTopic,
+      partition: progress.source.partition,
+      offset,
+    },
     attempt: attempt.number,
     state: attempt.state,
     ...('error' in outcome

@@ -19,8 +19,8 @@ const PRODUCER_ID_SUFFIX = '+producer'
 const SIGNED_HEADER_BYTES_MAX = 1024 * 1024
 
 /**
- * Returns the headers of a dead letter, preceded by a signature of the record that a redrive will write to the
- * source topic. Without a secrets key there is no signature, and every webhook receives that record.
+ * Returns the headers of a dead letter, preceded by a signature of the record that a redrive will make of it.
+ * Without a secrets key there is no signature, and the record cannot be redriven to only its webhook.
  */
 export function signForRedrive(letter: SourceRecord, keyring: Keyring): readonly RecordHeader[] {
   const headers = letter.headers.filter(({ key }) => key !== SIGNATURE_HEADER)
@@ -64,7 +64,8 @@ function isSignable(headers: readonly RecordHeader[]): boolean {
   return headers.length <= RECORD_HEADERS_MAX && contentBytes({ headers }) <= SIGNED_HEADER_BYTES_MAX
 }
 
-function isSigned(record: SourceRecord, keyring: Keyring): boolean {
+/** Returns whether a record is a redriven dead letter that a broker of this cluster has signed. */
+export function isSigned(record: SourceRecord, keyring: Keyring): boolean {
   if (!isSignable(record.headers)) return false
   const [signature, ...headers] = record.headers
   // The redrive count changes after signing, so it must have no room for other content.

@@ -12,7 +12,7 @@ export function orderingKeyOf(
   { key }: SourceRecord,
 ): string | null {
   if (ordering === 'none' || (ordering === 'key' && key === null)) return null
-  return ordering === 'partition' ? progress.name : `${progress.name} ${key!.toString('latin1')}`
+  return ordering === 'partition' ? progress.lane : `${progress.lane} ${key!.toString('latin1')}`
 }
 
 /**

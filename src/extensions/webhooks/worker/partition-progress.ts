@@ -1,10 +1,13 @@
 import type { Environment } from '../../../base/environment.ts'
+import type { Uuid } from '../../../base/uuid.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../../model/formats/scheduled-webhook-records.ts'
-import { type Actor, SERVICE_ACTOR } from '../../../state-machine/service/service-access.ts'
+import { DEAD_LETTER_READER, type Reader } from '../../../state-machine/service/input/source-topics.ts'
+import { SERVICE_ACTOR } from '../../../state-machine/service/service-access.ts'
 import type { PartitionId, SourceRecord } from '../../../state-machine/service/service-machine.ts'
 import type { RecordFilter } from '../filter/record-filter.ts'
 import type { Webhook } from '../state/commands.ts'
-import type { CursorUpdate, DeliveryCursor } from '../state/delivery-cursor.ts'
+import type { CursorUpdate, DeliveryCursor, ReplayRemainder } from '../state/delivery-cursor.ts'
+import type { DeadLetterCursor } from '../state/replays.ts'
 import { webhookRetryDelayMs } from './retry-policy.ts'
 
 /** The in-memory state of delivering one record to one webhook. */
@@ -36,6 +39,8 @@ export interface WebhookDelivery {
   isSuperseded: boolean
   /** Identifies the owner and tenant that are charged for `record`. The webhook's owner can change meanwhile. */
   holderKey?: string
+  /** For a dead letter that has been loaded, the position of the record that failed. */
+  origin?: { readonly partition: number; readonly offset: number }
 }
 
 /** Creates a delivery that has had no attempt. Its record is not in memory yet. */
@@ -116,6 +121,8 @@ export class PartitionProgress {
   readonly source: PartitionId
   readonly topic: string
   readonly endOffset: number | null
+  /** Set if `source` is a partition of a dead-letter topic. `topic` is then the one from which the records came. */
+  readonly deadLetters: (DeadLetterCursor & { readonly topicId: Uuid }) | null
   isDetached: boolean
   /**
    * Whether the webhook was deleted or no longer reads this partition. Requests still in flight then update
@@ -150,7 +157,9 @@ export class PartitionProgress {
     topic: string,
     cursor: Omit<DeliveryCursor, 'unfinished'>,
     position: number,
+    deadLetters: PartitionProgress['deadLetters'] = null,
   ) {
+    this.deadLetters = deadLetters
     this.dispatcher = dispatcher
     this.name = name
     this.topic = topic
@@ -162,10 +171,16 @@ export class PartitionProgress {
 
   /**
    * The identity on whose behalf the partition is read. The scheduler has already authorized the webhook
-   * calls that it writes.
+   * calls that it writes, and dead letters are verified before they get a cursor.
    */
-  get actor(): Actor {
+  get actor(): Reader {
+    if (this.deadLetters !== null) return DEAD_LETTER_READER
     return this.topic === WEBHOOK_CALLS_TOPIC ? SERVICE_ACTOR : this.dispatcher.webhook.owner
+  }
+
+  /** The prefix of the ordering keys of the deliveries. */
+  get lane(): string {
+    return this.deadLetters?.lane ?? this.name
   }
 
   /** The next offset to read. All earlier records have been offered to the webhook. */
@@ -191,6 +206,16 @@ export class PartitionProgress {
   /** The number of unfinished deliveries that are not in the stored cursor. */
   get uncommittedCount(): number {
     return this.#uncommitted.size
+  }
+
+  /** Returns what is left to do now, which the stored cursor shows only after the next commit. */
+  remainder(): ReplayRemainder {
+    const deliveries = Array.from(this.deliveries.values(), ({ offset, attempts, isInFlight, record }) => ({
+      offset,
+      attempts,
+      isSent: isInFlight && record !== null,
+    }))
+    return { nextOffset: this.position, deliveries }
   }
 
   /** Adds an unfinished delivery. `isCommitted` means that the stored cursor already lists it. */

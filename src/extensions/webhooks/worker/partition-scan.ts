@@ -3,8 +3,7 @@ import { TimeSlice } from '../../../base/time-slice.ts'
 import { Wakeup } from '../../../base/timing.ts'
 import { WEBHOOK_ENDPOINT_HEADER } from '../../../model/formats/scheduled-webhook-records.ts'
 import type { Keyring } from '../../../model/security/keyring.ts'
-import type { SourcePage, SourceTopics } from '../../../state-machine/service/input/source-topics.ts'
-import type { Actor } from '../../../state-machine/service/service-access.ts'
+import type { Reader, SourcePage, SourceTopics } from '../../../state-machine/service/input/source-topics.ts'
 import type { PartitionId, SourceRecord } from '../../../state-machine/service/service-machine.ts'
 import { ParsedRecord } from '../filter/parsed-record.ts'
 import { withoutForgedHeaders } from './broker-headers.ts'
@@ -136,7 +135,7 @@ export class PartitionScan {
     this.#isRunning = false
   }
 
-  *#actors(): Iterable<Actor> {
+  *#actors(): Iterable<Reader> {
     for (const progress of this.subscriptions.subscribers()) yield progress.actor
   }
 

@@ -7,12 +7,16 @@ import type { AuthorizedLookups } from '../../../state-machine/service/input/aut
 import { partitionKey } from '../../../state-machine/service/output-buffer/output-buffer.ts'
 import type { PartitionId, SourceRecord } from '../../../state-machine/service/service-machine.ts'
 import { withoutForgedHeaders } from './broker-headers.ts'
+import { restoreDeadLetter } from './dead-letter.ts'
 import type { PartitionProgress, WebhookDelivery } from './partition-progress.ts'
 import type { DeliveryRecordCache } from './record-cache.ts'
 
+/** Receives a record as it is stored and as webhooks may act on it, or nothing if it was deleted. */
+type Waiter = (found?: { readonly stored: SourceRecord; readonly record: SourceRecord }) => void
+
 interface PendingReads {
   readonly source: PartitionId
-  readonly waiters: Map<number, ((record: SourceRecord | null) => void)[]>
+  readonly waiters: Map<number, Waiter[]>
   /** The webhook subscriptions that have requested records, on whose behalf the read is authorized. */
   readonly requesters: Set<PartitionProgress>
 }
@@ -50,7 +54,8 @@ export class RecordLoader {
   /**
    * Returns a delivery's record, or null if the record was deleted. Retries until the partition is readable.
    */
-  load({ progress, offset }: WebhookDelivery): Promise<SourceRecord | null> {
+  load(delivery: WebhookDelivery): Promise<SourceRecord | null> {
+    const { progress, offset } = delivery
     const { source } = progress
     const key = partitionKey(source)
     const isReading = this.#pending.has(key)
@@ -61,7 +66,15 @@ export class RecordLoader {
     }))
     pending.requesters.add(progress)
     return new Promise((resolve) => {
-      getOrCreate(pending.waiters, offset, () => []).push(resolve)
+      getOrCreate(pending.waiters, offset, () => []).push((found) =>
+        resolve(
+          found === undefined
+            ? null
+            : progress.deadLetters === null
+              ? found.record
+              : restore(delivery, found.stored),
+        ),
+      )
       // This comes last, because `ManualEnvironment` runs the callback immediately.
       if (!isReading) this.#environment.defer(() => void this.#read(key, pending))
     })
@@ -80,21 +93,34 @@ export class RecordLoader {
         continue
       }
       const records = new Map(
-        found.records.map((record) => [record.offset, withoutForgedHeaders(record, this.#keyring)]),
+        found.records.map((stored) => [
+          stored.offset,
+          { stored, record: withoutForgedHeaders(stored, this.#keyring) },
+        ]),
       )
       for (const offset of offsets) {
         if (offset >= found.endOffset) break
         const resolvers = waiters.get(offset)
         waiters.delete(offset)
-        for (const resolve of resolvers ?? []) resolve(records.get(offset) ?? null)
+        for (const resolve of resolvers ?? []) resolve(records.get(offset))
       }
     }
     this.#pending.delete(key)
   }
 }
 
+/** Returns the record of a delivery's dead letter, and notes its position in the delivery. */
+function restore(delivery: WebhookDelivery, letter: SourceRecord): SourceRecord | null {
+  const { dispatcher, topic, deadLetters } = delivery.progress
+  const record = restoreDeadLetter(letter, dispatcher.id, (name) =>
+    name === topic ? deadLetters?.topicId : undefined,
+  )
+  if (record !== null) delivery.origin = { partition: record.source.partition, offset: record.offset }
+  return record
+}
+
 function resolveAsDeleted(waiters: PendingReads['waiters']): void {
-  for (const resolvers of waiters.values()) for (const resolve of resolvers) resolve(null)
+  for (const resolvers of waiters.values()) for (const resolve of resolvers) resolve()
   waiters.clear()
 }
 

@@ -287,7 +287,7 @@ export class WebhookDispatcher {
   }
 
   #enqueueRestored(delivery: WebhookDelivery): void {
-    if (this.#webhook.definition.ordering === 'partition') delivery.orderingKey = delivery.progress.name
+    if (this.#webhook.definition.ordering === 'partition') delivery.orderingKey = delivery.progress.lane
     this.#enqueue(delivery)
   }
 
@@ -379,7 +379,8 @@ export class WebhookDispatcher {
     if (this.#inFlight + this.#pendingDeadLetters > 0 && records.isExhausted(this.#webhook)) return false
     if (isRetry(delivery)) this.#retries.shift()
     else this.#ready.take(delivery, this.#receiver.isProbing)
-    if (isRetry(delivery) && this.#isBeingReplayed(delivery)) this.#postpone(delivery)
+    if (delivery.isSuperseded) this.#finish(delivery)
+    else if (isRetry(delivery) && this.#isBeingReplayed(delivery)) this.#postpone(delivery)
     else if (delivery.record === null) void this.#load(delivery)
     else if (this.#isWithheld(delivery.record)) this.#skipDeletedRecord(delivery)
     else void this.#send(delivery, delivery.record)
@@ -472,6 +473,8 @@ export class WebhookDispatcher {
     const { environment, sender, pending } = this.#dependencies
     const wasRetry = isRetry(delivery)
     this.#wasRetry = wasRetry
+    // A repeated replay can wait behind other records, while the retry of the first replay goes ahead.
+    const repeats = wasRetry && isReplay(delivery) ? this.#duplicatesOf(delivery).filter(isReplay) : []
     this.#countInFlight(delivery, 1)
     const started = this.#receiver.startRequest()
     const atMs = calendarMs(environment)
@@ -506,6 +509,7 @@ export class WebhookDispatcher {
     const hints = { requestedDelayMs: requestedDelayMs ?? 0, isRecordSpecific, wasExpedited }
     this.#counts[result === 'delivered' ? 'delivered' : 'failed']++
     const deadCount = this.#counts.dead
+    for (const other of result === 'delivered' ? repeats : []) other.isSuperseded = true
     if (result === 'delivered') this.#handleDelivered(delivery, attempt)
     else if (result === 'gone') this.#handleGone(delivery, attempt)
     else if (result === 'throttled') this.#handleThrottled(delivery, attempt, hints)
@@ -583,7 +587,7 @@ export class WebhookDispatcher {
         ? null
         : webhookRetryDelayMs(retry, delivery.attempts, environment.random())
     if (plannedDelayMs === null) {
-      this.#deadLetter(delivery, attempt)
+      this.#deadLetterUnlessDuplicated(delivery, attempt)
       return
     }
     const delayMs = Math.max(plannedDelayMs, requestedDelayMs)
@@ -596,6 +600,23 @@ export class WebhookDispatcher {
       delivery,
       isRecordSpecific && requestedDelayMs === 0 && delivery.attempts >= GUARANTEED_ATTEMPTS,
     )
+  }
+
+  /** Only the last delivery of a replayed record writes a dead letter. A redrive would send each of several. */
+  #deadLetterUnlessDuplicated(delivery: WebhookDelivery, attempt: CompletedAttempt): void {
+    const { environment, committer } = this.#dependencies
+    const other = this.#duplicatesOf(delivery).find(
+      ({ isSuperseded, isInFlight }) => !isSuperseded && !isInFlight,
+    )
+    if (other === undefined) this.#deadLetter(delivery, attempt)
+    else {
+      committer.recordAttempt(delivery, {
+        ...attempt,
+        state: 'failed',
+        nextMs: Math.max(other.dueMs, environment.wallMs()),
+      })
+      this.#finish(delivery)
+    }
   }
 
   #deadLetter(delivery: WebhookDelivery, attempt: CompletedAttempt): void {
@@ -714,6 +735,10 @@ export class WebhookDispatcher {
     this.#schedule(next)
     this.dispatch()
   }
+}
+
+function isReplay({ progress }: WebhookDelivery): boolean {
+  return progress.endOffset !== null
 }
 
 function loggedEventType({ headers }: SourceRecord): string | undefined {

@@ -3,7 +3,7 @@ import type { PendingRequest } from '../../../base/http-sender.ts'
 import { RoundRobin } from '../../../base/round-robin.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { PeriodicTask } from '../../../base/timing.ts'
-import type { Uuid } from '../../../base/uuid.ts'
+import { type Uuid, ZERO_UUID } from '../../../base/uuid.ts'
 import type { SourceTopic } from '../../../state-machine/service/input/source-topics.ts'
 import { partitionKey } from '../../../state-machine/service/output-buffer/output-buffer.ts'
 import { SERVICE_ACTOR } from '../../../state-machine/service/service-access.ts'
@@ -14,6 +14,7 @@ import { redactingSender } from '../credentials.ts'
 import { subscribedTopics } from '../definition.ts'
 import { webhookDenialReason } from '../permissions.ts'
 import type { Webhook, WebhookCommand, WebhookReply } from '../state/commands.ts'
+import { parseDeadLetterCursor } from '../state/replays.ts'
 import { type StoredWebhook, UNFINISHED_DELIVERY_BYTES, type WebhookStore } from '../state/webhook-store.ts'
 import { unsupportedSetting } from '../validate-webhook.ts'
 import { WebhookCipher } from '../webhook-cipher.ts'
@@ -44,6 +45,7 @@ interface RunningWebhook {
 interface NamedPartition {
   readonly source: PartitionId
   readonly topic: string
+  readonly deadLetters?: PartitionProgress['deadLetters']
 }
 
 /** The interval between checks for new topics and added partitions. */
@@ -130,6 +132,7 @@ export class WebhookWorker implements ServiceWorker {
     store.retention = this.#expiry
     store.onChange = (id) => this.#markChanged(id)
     store.canDecrypt = (webhook) => this.#cipher.decrypt(webhook) !== null
+    store.remainderOf = (id, cursor) => this.#running.get(id)?.partitions.get(cursor)?.remainder()
     store.statusOf = (id) => this.#running.get(id)?.dispatcher.status ?? null
     for (const [id] of store.entries()) this.#changed.add(id)
     this.#poll()
@@ -273,8 +276,8 @@ export class WebhookWorker implements ServiceWorker {
     if (cached === undefined) return found
     if (found?.topicId === cached?.topicId && found?.partitionCount === cached?.partitionCount) return found
     if (cached !== null && found?.topicId !== cached.topicId) this.#closeTopic(cached.topicId)
-    for (const [id, { webhook }] of this.#store.entries())
-      if (subscribedTopics(webhook.definition).includes(name)) this.#changed.add(id)
+    for (const [id, stored] of this.#store.entries())
+      if (topicsReadBy(stored).includes(name)) this.#changed.add(id)
     return found
   }
 
@@ -282,8 +285,8 @@ export class WebhookWorker implements ServiceWorker {
   #pruneUnusedTopics(): void {
     this.#shouldPruneTopics = false
     const subscribed = new Set<string>()
-    for (const [, { webhook }] of this.#store.entries())
-      for (const name of subscribedTopics(webhook.definition)) subscribed.add(name)
+    for (const [, stored] of this.#store.entries())
+      for (const name of topicsReadBy(stored)) subscribed.add(name)
     for (const [name, cached] of this.#topics) {
       if (subscribed.has(name)) continue
       this.#topics.delete(name)
@@ -375,6 +378,8 @@ export class WebhookWorker implements ServiceWorker {
 
   /** Starts or stops reading a partition, depending on whether its webhook is paused. */
   #reconcileScan(progress: PartitionProgress, hasFilterChanged: boolean): void {
+    // A cursor lists its dead letters, so there is nothing to scan.
+    if (progress.deadLetters !== null) return
     const scans = this.#scansOf(progress)
     const { id, webhook } = progress.dispatcher
     const isStopped = progress.isExpiring ? this.#store.denied.has(id) : webhook.pause !== null
@@ -426,8 +431,15 @@ export class WebhookWorker implements ServiceWorker {
       }
     }
     for (const [name, { source, endOffset }] of cursors) {
-      const topic = names.get(source.topicId)
-      if (endOffset !== null && topic !== undefined) desired.set(name, { source, topic })
+      if (endOffset === null) continue
+      const letters = parseDeadLetterCursor(name)
+      const topic = letters?.topic ?? names.get(source.topicId)
+      if (topic === undefined || !subscribedTopics(webhook.definition).includes(topic)) continue
+      if (letters !== null && this.#refreshTopic(letters.deadLetterTopic)?.topicId !== source.topicId)
+        continue
+      // Dead letters are delivered even if their source topic was deleted.
+      const topicId = this.#topics.get(topic)?.topicId ?? ZERO_UUID
+      desired.set(name, { source, topic, deadLetters: letters && { ...letters, topicId } })
     }
     return desired
   }
@@ -436,14 +448,14 @@ export class WebhookWorker implements ServiceWorker {
     { cursors }: StoredWebhook,
     dispatcher: WebhookDispatcher,
     name: string,
-    { source, topic }: NamedPartition,
+    { source, topic, deadLetters }: NamedPartition,
   ): PartitionProgress {
     const existing = cursors.get(name)
     // A partition without a cursor was created after the webhook, so all of its records are delivered.
     const nextOffset = this.#store.sharedOffsetOf(source) ?? 0
     const cursor = existing ?? { source, nextOffset, endOffset: null, isDetached: false }
     const position = existing === undefined ? cursor.nextOffset : this.#store.positionOf(existing)
-    const progress = new PartitionProgress(dispatcher, name, topic, cursor, position)
+    const progress = new PartitionProgress(dispatcher, name, topic, cursor, position, deadLetters)
     if (existing !== undefined) dispatcher.restore(progress, existing.unfinished)
     return progress
   }
@@ -454,4 +466,10 @@ export class WebhookWorker implements ServiceWorker {
       return new PartitionScanManager(this.#scanDependencies, source, topic, offset)
     })
   }
+}
+
+/** Returns the topics that a webhook subscribes to, and the dead-letter topics from which it redelivers. */
+function topicsReadBy({ webhook, replays }: StoredWebhook): readonly string[] {
+  const deadLetterTopics = [...replays].flatMap((name) => parseDeadLetterCursor(name)?.deadLetterTopic ?? [])
+  return [...subscribedTopics(webhook.definition), ...deadLetterTopics]
 }

@@ -240,6 +240,7 @@ const redriveDeadLetters = defineRoute('POST', '/v1/dead-letters/:topic/redrive'
       unread: [],
       unverified: 0,
       unroutable: 0,
+      selected: [{ partition: 0, offset: 0, end: 1 }],
       remaining: [],
     },
   },
@@ -273,14 +274,20 @@ const redriveDeadLetters = defineRoute('POST', '/v1/dead-letters/:topic/redrive'
     const remaining = await redrive.run().catch((error) => {
       throw error instanceof RedriveError ? httpProblemError('conflict', error.message) : error
     })
-    const toList = (counts: Map<string, number>) =>
-      Array.from(counts, ([topic, records]) => ({ topic: clip(topic), records }))
     return jsonResponse(200, {
-      sent: toList(redrive.counts),
-      unconfirmed: toList(redrive.unconfirmedCounts),
+      sent: redrive.sent.map(({ topic, reader, records }) => ({
+        topic: clip(topic),
+        reader: reader && clip(reader),
+        records,
+      })),
+      unconfirmed: Array.from(redrive.unconfirmedCounts, ([topic, records]) => ({
+        topic: clip(topic),
+        records,
+      })),
       unread: Array.from(redrive.unreadCounts, ([reason, count]) => ({ reason: clip(reason), count })),
       unverified: redrive.unverifiedCount,
       unroutable: redrive.unroutableCount,
+      selected: redrive.selected,
       remaining,
     })
   },

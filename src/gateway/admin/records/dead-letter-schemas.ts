@@ -125,7 +125,17 @@ export const REDRIVE_REQUEST = exactObject('RedriveRequest', {
   },
 })
 
-const REDRIVE_COUNT = object('RedriveCount', { properties: { topic: TEXT, records: COUNT_SCHEMA } })
+const REDRIVE_COUNT = object(
+  'RedriveCount',
+  withOptional(
+    {
+      reader: string(
+        'The only reader of the topic that got the records, such as `webhook crm`. Nothing was written to the topic.',
+      ),
+    },
+    { topic: TEXT, records: COUNT_SCHEMA },
+  ),
+)
 
 export const REDRIVE_RESULT = object('RedriveResult', {
   description: 'The progress that one redrive request made.',
@@ -137,12 +147,16 @@ export const REDRIVE_RESULT = object('RedriveResult', {
     ),
     unread: arrayOf(
       REASON_COUNT,
-      "A share group's dead letters that stay pending because their original record was not read.",
+      'The records that stay pending for another reason, such as a deleted original or other readers of the source topic.',
     ),
     unverified: nonNegativeInteger(
       'The number of records that were skipped because they need `include_unverified`.',
     ),
     unroutable: nonNegativeInteger('The number of records that were skipped because they need `to`.'),
+    selected: arrayOf(
+      RANGE,
+      'The offsets that the request selected. Pass those of a dry run as `ranges` to redrive no newer dead letter.',
+    ),
     remaining: arrayOf(RANGE, 'Pass this value as `ranges` to continue. Empty when the redrive is complete.'),
   },
 })

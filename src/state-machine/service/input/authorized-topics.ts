@@ -2,6 +2,7 @@ import type { Uuid } from '../../../base/uuid.ts'
 import type { Actor, ServiceAccess } from '../service-access.ts'
 import type { PartitionId } from '../service-machine.ts'
 import type { FoundRecords, Readers, RecordLookups, SourceTopics } from './source-topics.ts'
+import { DEAD_LETTER_READER } from './source-topics.ts'
 
 /**
  * `RecordLookups` with authorization: the caller specifies on whose behalf it reads records or creates a
@@ -68,6 +69,7 @@ async function readIfAuthorized<Result>(
 }
 
 function anyMayRead(access: ServiceAccess, readers: Readers, topicId: Uuid): boolean {
-  for (const actor of readers()) if (access.mayRead(actor, topicId)) return true
+  for (const actor of readers())
+    if (actor === DEAD_LETTER_READER || access.mayRead(actor, topicId)) return true
   return false
 }

@@ -18,10 +18,18 @@ export interface SourceTopic {
 }
 
 /**
+ * A reader that needs no permission, for a service that reads back its own dead letters. Their owner may only write to
+ * the topic. The service must use no record unless it has verified that it wrote it for that definition (ADR 71).
+ */
+export const DEAD_LETTER_READER = 'dead-letter-reader'
+
+export type Reader = Actor | typeof DEAD_LETTER_READER
+
+/**
  * Lists the actors that a read is for. The read is allowed if any of them may read the topic, so a worker
  * that shares one read between definitions must check each definition before it uses the records.
  */
-export type Readers = () => Iterable<Actor>
+export type Readers = () => Iterable<Reader>
 
 /** The offset range of an input partition, and a reader's lag in it. */
 export interface SourceEnd {

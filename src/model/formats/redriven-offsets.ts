@@ -1,5 +1,11 @@
-/** The brokers' default size limit for the metadata string of a committed offset. */
-const METADATA_BYTES_MAX = 4_096
+import { partitionPoint } from '../../base/collections.ts'
+
+/** The size limit for the metadata of a redrive's committed offset. Older APIs limit every string to 32,767 bytes. */
+export const REDRIVE_METADATA_BYTES_MAX = 32_000
+/** Retention of the committed offsets that track redrive progress: ten years. */
+export const REDRIVE_PROGRESS_RETENTION_MS = 10 * 365 * 86_400_000
+/** The part of the metadata that stays free for the ranges of one more transaction. */
+const METADATA_RESERVE_BYTES = 2_048
 
 /**
  * The set of offsets in a dead-letter partition that were already redriven: all offsets below `firstPending`,
@@ -42,16 +48,14 @@ export class RedrivenOffsets {
     return parts.join(',')
   }
 
-  /**
-   * Whether the offset commit metadata would stay within the broker's size limit after adding a few more
-   * ranges.
-   */
-  get hasCapacity(): boolean {
-    return this.metadata.length < METADATA_BYTES_MAX / 2
+  /** Returns whether the metadata would stay within the broker's size limit after adding a few more ranges. */
+  hasCapacity(metadataBytesMax: number): boolean {
+    return this.metadata.length < metadataBytesMax - METADATA_RESERVE_BYTES
   }
 
   has(offset: number): boolean {
-    return offset < this.#firstPending || this.#ranges.some(([start, end]) => offset >= start && offset < end)
+    const range = this.#ranges[partitionPoint(this.#ranges, ([, end]) => end <= offset)]
+    return offset < this.#firstPending || (range !== undefined && offset >= range[0])
   }
 
   /** Returns how many offsets in [`from`, `end`) have not been redriven. */
@@ -68,6 +72,12 @@ export class RedrivenOffsets {
   addAll(other: RedrivenOffsets): void {
     this.#ranges.push(...other.#ranges)
     this.add(0, other.#firstPending)
+  }
+
+  /** Marks individual offsets as redriven. */
+  addEach(offsets: readonly number[]): void {
+    for (const offset of offsets) this.#ranges.push([offset, offset + 1])
+    this.add(0, 0)
   }
 
   /** Marks the offsets in [`start`, `end`) as redriven. */

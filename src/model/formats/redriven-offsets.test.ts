@@ -26,6 +26,6 @@ it('tracks added offset ranges across serialization', () => {
 
 it('stays within the size limit for offset commit metadata', () => {
   const offsets = new RedrivenOffsets(0)
-  for (let offset = 1; offsets.hasCapacity; offset += 2) offsets.add(offset, offset + 1)
+  for (let offset = 1; offsets.hasCapacity(4_096); offset += 2) offsets.add(offset, offset + 1)
   expect(offsets.metadata.length).toBeLessThan(2_100)
 })
