@@ -168,6 +168,10 @@ export const LAYERS: readonly Layer[] = [
       'src/storage/directory/',
     ],
   },
+  {
+    folder: 'src/storage/migration/',
+    mayImport: [...LOG_AND_BELOW, 'src/storage/directory/', 'src/storage/inspection/'],
+  },
   { folder: 'src/kafka-client/', mayImport: [...CONTRACTS, 'src/protocol/'] },
   { folder: SDK, mayImport: [] },
   { folder: CONSOLE, mayImport: [SDK] },

@@ -220,7 +220,7 @@ class BackupRun {
    */
   async #canResume(partition: SnapshotPartition): Promise<boolean> {
     const stored = this.#draft.get(partition)
-    if (stored === undefined) return false
+    if (stored === undefined || stored.needsUpgrade) return false
     const { endOffset, leaderEpoch, lastEpoch } = stored
     if (endOffset < partition.startOffset || endOffset > partition.endOffset) return false
     // A failover cancels a delayed trim, so the log can start before the stored records.

@@ -1,4 +1,4 @@
-import { FORMAT_VERSION, unsupportedFormatMessage } from '../base/format-version.ts'
+import { FORMAT_VERSION } from '../base/format-version.ts'
 import { uuidFromString } from '../base/uuid.ts'
 import { METADATA_TOPIC } from '../broker/metadata/internal-topics.ts'
 import { ClientError, KafkaError, throwOnError } from '../kafka-client/client-error.ts'
@@ -56,7 +56,7 @@ function checkClusterFormat(metadataBatches: Buffer): void {
   if (version !== null && version !== FORMAT_VERSION)
     throw new StoreError(
       'rejected',
-      unsupportedFormatMessage('the cluster', version, 'back it up with that version'),
+      `the cluster has format version ${version}, but this release backs up only version ${FORMAT_VERSION}: use the cluster's release`,
     )
 }
 

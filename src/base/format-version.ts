@@ -4,6 +4,9 @@
  */
 export const FORMAT_VERSION = 13
 
+/** The earlier version whose data directories and backups are converted. See src/storage/migration/. */
+export const MIGRATED_FORMAT_VERSION = 12
+
 /**
  * The highest level of the feature `millrace.version` that this release supports. The finalized level decides which
  * formats may be written. A new cluster starts at this level.
@@ -22,5 +25,5 @@ export function unsupportedFormatMessage(subject: string, version: number, advic
     version > FORMAT_VERSION
       ? 'It was written by a newer version of Millrace: upgrade to read it'
       : `It was written by an older version of Millrace: ${adviceIfOlder}`
-  return `${subject} has format version ${version}, but this release supports only version ${FORMAT_VERSION}. ${advice}`
+  return `${subject} has format version ${version}, but this release supports only versions ${MIGRATED_FORMAT_VERSION} and ${FORMAT_VERSION}. ${advice}`
 }

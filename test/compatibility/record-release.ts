@@ -8,12 +8,14 @@ import { currentOpenApi } from './interfaces/openapi-changes.ts'
 import { publicNames } from './interfaces/public-names.ts'
 import { writeReleaseFile } from './releases.ts'
 
-/* Records the data set and the interfaces of this version: `npm run record-release`. */
+/* Records the data set and the interfaces of this version: `npm run record-release [-- FOLDER]`. */
 
 // Folder names are kebab-case.
-const version = VERSION.replace(/-.*/, '').replaceAll('.', '-')
-if (existsSync(`test/compatibility/releases/${version}`) && !process.argv.includes('--replace')) {
-  console.error(`${version} is already recorded. If it was never published, pass --replace.`)
+const version = process.argv[2] ?? VERSION.replace(/-.*/, '').replaceAll('.', '-')
+if (!/^\d[a-z\d-]*$/.test(version) || existsSync(`test/compatibility/releases/${version}`)) {
+  console.error(
+    `cannot record ${version}, because a record never changes: name a new folder, such as 0-1-0-final`,
+  )
   process.exit(1)
 }
 const dataSet = await writeDataSet()

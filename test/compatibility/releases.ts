@@ -8,9 +8,14 @@ const DIRECTORY = join(packageRoot, 'test/compatibility/releases')
 /** The files that each release has. Those that end in `.br` are compressed with Brotli. */
 type ReleaseFile = 'data-set.msgpack.br' | 'openapi.json.br' | 'names.txt' | 'outbox.sql.br'
 
+/** The record of the last build with format 12. It has only a data set and outbox tables, which need a migration. */
+export const FORMAT_12 = 'format-12'
+
 /** Returns the versions whose data and interfaces are recorded, oldest first. */
 export function recordedVersions(): string[] {
-  return readdirSync(DIRECTORY).sort((one, other) => one.localeCompare(other, 'en', { numeric: true }))
+  return readdirSync(DIRECTORY)
+    .filter((name) => name !== FORMAT_12)
+    .sort((one, other) => one.localeCompare(other, 'en', { numeric: true }))
 }
 
 export function readReleaseFile(version: string, name: ReleaseFile): Buffer {

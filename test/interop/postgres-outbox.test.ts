@@ -11,8 +11,8 @@ import { OutboxTable } from '../../src/cli/outbox/outbox-table.ts'
 import { ROW_ID } from '../../src/cli/outbox/relay-queries.ts'
 import { resolveOffsets } from '../../src/kafka-client/consume/offset-lookup.ts'
 import { ROW_BODY_BYTES_MAX } from '../../src/model/formats/outbox-rows.ts'
-import { readReleaseFile, recordedVersions } from '../compatibility/releases.ts'
-import { numberedRow, ROW_KINDS, type Row, TARGET } from '../support/checkers/outbox-effects.ts'
+import { FORMAT_12, readReleaseFile, recordedVersions } from '../compatibility/releases.ts'
+import { INSERT_ROWS, numberedRow, ROW_KINDS, type Row, TARGET } from '../support/checkers/outbox-effects.ts'
 import { openCluster } from '../support/clients/connect-kafka-client.ts'
 import { findPgBouncer, findPostgres } from '../support/clients/external-clients.ts'
 import { spawnRelay } from '../support/clients/relay-process.ts'
@@ -426,6 +426,29 @@ test.for(recordedVersions())(
     await broker.expectEffects({ jobs: [0, 4, 5], records: [1, 2], counters: [3] })
   },
 )
+
+test('moves the rows of a format 12 table in order, without those of an unfinished batch', async (context) => {
+  const old = readReleaseFile(FORMAT_12, 'outbox.sql.br').toString()
+  const { broker, sql, command, startRelay, expectRows } = await setUp(context, {}, `${old};${OUTBOX_SCHEMA}`)
+  const insertOld = (rows: readonly Row[]) =>
+    sql(INSERT_ROWS.replace('millrace.outbox', 'millrace_outbox'), JSON.stringify(rows))
+  const migrate = () => command('millrace outbox migrate --json')
+  await insertOld([...eachKind(0), ...eachKind(4), numberedRow('record', 8, 'a')])
+  // The old relay was killed after the cluster had applied its batch.
+  await sql("INSERT INTO millrace_outbox_state (id, batch) VALUES ('outbox-old', 1)")
+  await broker.request('POST', 'outboxes/outbox-old/batches/0/close', {})
+  const rows = await sql(`SELECT o.id || '.' || nonce AS id, kind, target, body::text, ordering_key
+    FROM millrace_outbox o ORDER BY o.id LIMIT 4`)
+  await broker.request('POST', 'outboxes/outbox-old/batches/1', { rows })
+
+  expect(JSON.parse((await migrate()).stdout)).toEqual({ moved: 5, old_id: 'outbox-old' })
+  await insertOld([job(9)])
+  expect(JSON.parse((await migrate()).stdout)).toMatchObject({ moved: 1 })
+  startRelay()
+  await expectRows()
+  expect(await sql('SELECT id FROM millrace_outbox')).toEqual([])
+  await broker.expectEffects({ jobs: [0, 4, 9], records: [1, 2, 5, 6, 8], counters: [3, 7] })
+})
 
 test("runs no hostile function from the relay's search path", async (context) => {
   const { database, sql, connect, startRelay, insert, expectRows } = await setUp(context)

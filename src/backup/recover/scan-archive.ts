@@ -36,6 +36,7 @@ export async function scanArchive(
   const bounds = await listFolders(archive, clusterId)
   if (bounds.size === 0) log(`the archive ${archive.url} has no records of the cluster ${clusterId}`)
   const otherIds = new Set(partitions.filter((entry) => entry.topic !== topic).map(({ topicId }) => topicId))
+  const ownIds = new Set(partitions.filter((entry) => entry.topic === topic).map(({ topicId }) => topicId))
   const read = (object: ObjectLocation) => readHeader(archive, object).catch(nullIfDamaged)
   const folders: ScannedFolder[] = []
   for (const [path, { first, last }] of bounds) {
@@ -45,8 +46,9 @@ export async function scanArchive(
     if (!isValid || otherIds.has(topicId)) continue
     const header = (await read(last)) ?? (await read(first))
     if (header === null) log(`cannot read ${archive.url}/${path}, which can have later records of ${topic}`)
-    if (header?.topic !== topic) continue
-    const builtMs = header.builtMs ?? header.timestampMs
+    // An object of format 12 does not name its topic.
+    if (header === null || !(header.topic === '' ? ownIds.has(topicId) : header.topic === topic)) continue
+    const { builtMs } = header
     folders.push({ path, archiveId, topicId, partition, startOffset: first.firstOffset, builtMs })
   }
   // A directory that was unmounted meanwhile has listed nothing.

@@ -2,6 +2,7 @@ import { gzipSync } from 'node:zlib'
 import { getOrCreate } from '../../base/collections.ts'
 import {
   FORMAT_VERSION,
+  MIGRATED_FORMAT_VERSION,
   RELEASE_LEVEL_MAX,
   unsupportedFormatMessage,
   unsupportedLevelMessage,
@@ -9,6 +10,7 @@ import {
 import { isReservedTopic } from '../../broker/metadata/internal-topics.ts'
 import { exactObject } from '../../endpoint/json-schemas.ts'
 import { validateTopicName } from '../../model/formats/topic-name.ts'
+import { needsUpgrade } from '../../storage/migration/upgrade-batch.ts'
 import { StoreError } from '../../storage/objects/object-store.ts'
 import {
   BACKUP_OFFSET_MAX,
@@ -61,6 +63,8 @@ export interface ManifestPartition extends PartitionRef {
   readonly lastChecksum: number
   /** The offset below which records come from another cluster. See `Mark.mirroredEnd`. */
   readonly mirroredEnd?: number | undefined
+  /** Set if the batches have format 12. A reader must convert them, and no later backup can build on them. */
+  readonly needsUpgrade?: true
 }
 
 /** Summary of a backup, stored in the first line of its manifest so that backups can be listed cheaply. */
@@ -174,7 +178,7 @@ const HEADER_SCHEMA = exactObject('header', {
   },
 })
 
-const PARTITION_SCHEMA = tuple('partition', [
+const PARTITION_FIELDS = [
   PARTITION_INDEX_SCHEMA,
   integer('leader epoch', 0, BACKUP_EPOCH_MAX),
   integer('start offset', 0, BACKUP_OFFSET_MAX),
@@ -185,12 +189,7 @@ const PARTITION_SCHEMA = tuple('partition', [
   { ...CHECKSUM_SCHEMA, nullable: true },
   CHECKSUM_SCHEMA,
   { ...integer('end of the mirrored records', 0, Number.MAX_SAFE_INTEGER), nullable: true },
-])
-const TOPIC_SCHEMA = tuple('topic', [
-  matching('topic name', PRINTABLE),
-  TOPIC_ID_SCHEMA,
-  list('partition list', PARTITION_SCHEMA),
-])
+]
 const PACK_SCHEMA = exactObject('pack', {
   properties: {
     name: matching('pack name', PACK_NAME),
@@ -216,24 +215,38 @@ const DELETED_TOPIC_SCHEMA = exactObject('deleted topic', {
     isArchived: { title: 'archive state', type: 'boolean' },
   },
 })
-const BODY_SCHEMA = exactObject('content', {
-  required: ['topics', 'packs', 'sweep'],
-  properties: {
-    erasures: list('erasure list', ERASURE_SCHEMA),
-    deletedTopics: list('list of deleted topics', DELETED_TOPIC_SCHEMA),
-    topics: list('topic list', TOPIC_SCHEMA),
-    packs: list('pack list', PACK_SCHEMA),
-    sweep: exactObject('sweep', {
-      properties: {
-        atMs: integer('sweep time', 0, TIME_MS_MAX),
-        spentBytes: tuple(
-          'sweep',
-          PACK_KINDS.map(() => integer('size')),
-        ),
-      },
-    }),
-  },
-})
+const bodySchema = (partitionFields: typeof PARTITION_FIELDS) =>
+  exactObject('content', {
+    required: ['topics', 'packs', 'sweep'],
+    properties: {
+      erasures: list('erasure list', ERASURE_SCHEMA),
+      deletedTopics: list('list of deleted topics', DELETED_TOPIC_SCHEMA),
+      topics: list(
+        'topic list',
+        tuple('topic', [
+          matching('topic name', PRINTABLE),
+          TOPIC_ID_SCHEMA,
+          list('partition list', tuple('partition', partitionFields)),
+        ]),
+      ),
+      packs: list('pack list', PACK_SCHEMA),
+      sweep: exactObject('sweep', {
+        properties: {
+          atMs: integer('sweep time', 0, TIME_MS_MAX),
+          spentBytes: tuple(
+            'sweep',
+            PACK_KINDS.map(() => integer('size')),
+          ),
+        },
+      }),
+    },
+  })
+const BODY_SCHEMA = bodySchema(PARTITION_FIELDS)
+/** A partition of format 12 has one more field, which is not used. */
+const OLD_BODY_SCHEMA = bodySchema([
+  ...PARTITION_FIELDS,
+  { ...integer('timestamp of the archived records', 0, Number.MAX_SAFE_INTEGER), nullable: true },
+])
 
 type PartitionRow = [
   number,
@@ -340,12 +353,19 @@ export function decodeManifestHeader(
   bytes: Buffer,
   url: string,
   key: string,
-): { readonly header: ManifestHeader; readonly end: number; readonly bodyDigest: unknown } {
+): {
+  readonly header: ManifestHeader
+  readonly end: number
+  readonly bodyDigest: unknown
+  readonly isOld: boolean
+} {
   const name = `${url}/${key}`
   const end = bytes.subarray(0, MANIFEST_HEADER_BYTES_MAX).indexOf('\n') + 1
   const { format, bodyDigest, headDigest, ...line } = parseHeaderLine(bytes.toString('utf8', 0, end), name)
+  const isOld = format === MIGRATED_FORMAT_VERSION
+  const isSupported = isOld || format === FORMAT_VERSION
   // Not `corrupt`: callers skip a corrupt manifest, or advise the operator to delete it.
-  if (typeof format === 'number' && format >= 1 && format !== FORMAT_VERSION)
+  if (typeof format === 'number' && format >= 1 && !isSupported)
     throw new StoreError(
       'rejected',
       unsupportedFormatMessage(
@@ -354,17 +374,17 @@ export function decodeManifestHeader(
         'use that version for this repository, and a new repository for new backups',
       ),
     )
-  if (format !== FORMAT_VERSION || headDigest !== headerDigestOf(line))
+  if (!isSupported || headDigest !== headerDigestOf(line))
     throw new StoreError('corrupt', `${name} is corrupt: header checksum mismatch`)
   // A newer release may have added fields. After a rollback, this release must still find its own backups.
   const isNewer = Number(line['featureLevel']) > RELEASE_LEVEL_MAX
-  const fields = Object.entries(line).filter(
+  const fields = Object.entries(isOld ? { ...line, featureLevel: 1 } : line).filter(
     ([field]) => !isNewer || Object.hasOwn(HEADER_SCHEMA.properties, field),
   )
   const header = validateDocument<ManifestHeader>(name, HEADER_SCHEMA, Object.fromEntries(fields))
   // Pruning deletes by this number, so a copied manifest must not stand for another backup.
   if (manifestKey(header.sequence) !== key) throw invalidFieldError(name, 'backup number')
-  return { header, end, bodyDigest }
+  return { header, end, bodyDigest, isOld }
 }
 
 function parseHeaderLine(text: string, name: string): Readonly<Record<string, unknown>> {
@@ -381,7 +401,7 @@ function parseHeaderLine(text: string, name: string): Readonly<Record<string, un
  */
 export function decodeManifest(bytes: Buffer, url: string, key: string): BackupManifest {
   const name = `${url}/${key}`
-  const { header, end, bodyDigest } = decodeManifestHeader(bytes, url, key)
+  const { header, end, bodyDigest, isOld } = decodeManifestHeader(bytes, url, key)
   if (header.featureLevel > RELEASE_LEVEL_MAX) {
     const advice =
       'upgrade Millrace on this machine, or restore a backup from before the upgrade with --until'
@@ -391,10 +411,10 @@ export function decodeManifest(bytes: Buffer, url: string, key: string): BackupM
   if (sha256Hex(body) !== bodyDigest) throw new StoreError('corrupt', `${name} is corrupt: checksum mismatch`)
   const { topics, packs, sweep, erasures, deletedTopics } = parseDocument<ManifestBody>(
     name,
-    BODY_SCHEMA,
+    isOld ? OLD_BODY_SCHEMA : BODY_SCHEMA,
     body,
   )
-  const partitions = topics.flatMap((topic) => partitionsOf(name, topic))
+  const partitions = topics.flatMap((topic) => partitionsOf(name, topic, isOld))
   if (new Set(partitions.map(({ topicId, partition }) => `${topicId}-${partition}`)).size < partitions.length)
     throw invalidFieldError(name, 'partition list')
   if (partitions.length !== header.partitionCount) throw invalidFieldError(name, 'partition count')
@@ -409,7 +429,7 @@ export function decodeManifest(bytes: Buffer, url: string, key: string): BackupM
   }
 }
 
-function partitionsOf(name: string, [topic, topicId, rows]: TopicEntry): ManifestPartition[] {
+function partitionsOf(name: string, [topic, topicId, rows]: TopicEntry, isOld: boolean): ManifestPartition[] {
   if (validateTopicName(topic) !== null) throw invalidFieldError(name, 'topic name')
   return rows.map(
     ([
@@ -440,6 +460,7 @@ function partitionsOf(name: string, [topic, topicId, rows]: TopicEntry): Manifes
         checksum,
         lastChecksum,
         ...(mirroredEnd !== null && { mirroredEnd }),
+        ...(isOld && needsUpgrade(topic) && { needsUpgrade: true }),
       }
     },
   )

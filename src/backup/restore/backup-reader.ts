@@ -2,6 +2,7 @@ import { uuidFromString } from '../../base/uuid.ts'
 import { METADATA_TOPIC, METADATA_TOPIC_ID } from '../../broker/metadata/internal-topics.ts'
 import { MetadataState } from '../../broker/metadata/metadata-image.ts'
 import { writeFenceOf } from '../../broker/metadata/write-fence.ts'
+import { upgradeBatch } from '../../storage/migration/upgrade-batch.ts'
 import { type ObjectStore, StoreError } from '../../storage/objects/object-store.ts'
 import { type BackupManifest, type ManifestPartition, packKindOf } from '../repository/manifest.ts'
 import { LiveExtents, partitionRefKey } from '../repository/pack-file-compaction.ts'
@@ -80,7 +81,7 @@ export class BackupReader {
         const { bytes } = await reader.readRange(extent)
         const key = partitionRefKey(entry)
         for await (const batch of splitBatches([bytes], `${entry.topic} [${entry.partition}]`))
-          yield [key, batch]
+          yield [key, entry.needsUpgrade ? upgradeBatch(entry.topic, batch) : batch]
       }
     }
   }

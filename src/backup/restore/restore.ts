@@ -34,12 +34,14 @@ import {
   writeRestoreMarker,
 } from '../../storage/directory/restore-marker.ts'
 import { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
+import { ROLLBACK_NAME } from '../../storage/files/file-names.ts'
 import type { FileSystem } from '../../storage/files/file-system.ts'
 import { forEachConcurrently } from '../../storage/files/for-each-concurrently.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
 import type { Log, LogHooks } from '../../storage/log/log.ts'
 import type { LogConfig } from '../../storage/log/log-config.ts'
 import { TailCache } from '../../storage/log/tail-cache.ts'
+import { migrateDirectory } from '../../storage/migration/migrate-directory.ts'
 import { type ObjectStore, StoreError } from '../../storage/objects/object-store.ts'
 import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
 import type { WalLimits } from '../../storage/wal/write-ahead-log.ts'
@@ -205,6 +207,9 @@ export class Restore {
 
   async open(): Promise<void> {
     await this.#loadProgress()
+    await migrateDirectory(this.#target)
+    // A standby can be restored again, and its erasures would miss these files.
+    await this.#target.fileSystem.removeDirectory(`${this.#target.path}/${ROLLBACK_NAME}`)
     this.directory = await DataDirectory.open({
       ...this.#target,
       nodeId: this.progress.nodeId,

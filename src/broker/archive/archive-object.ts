@@ -204,7 +204,8 @@ export function decodeHeader(
   const timestampMs = readInt64(bytes, 16)
   let isValid =
     blockCount > 0 && blockCount <= BLOCKS_MAX && Number.isSafeInteger(timestampMs) && timestampMs >= 0
-  const builtMs = readInt64(bytes, BUILT_POSITION)
+  // Format 12 stores 0 if the time is unknown. With 0, an erasure request would also cover records that came after it.
+  const builtMs = readInt64(bytes, BUILT_POSITION) || timestampMs
   const blocks: BlockEntry[] = []
   let offset = firstOffset
   let position = HEADER_BYTES

@@ -7,6 +7,7 @@ import type { Uuid } from '../../base/uuid.ts'
 import { onePerHost } from '../../model/broker/host.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import type { DirectoryHealth } from '../../storage/files/directory-health.ts'
+import { ROLLBACK_NAME } from '../../storage/files/file-names.ts'
 import type { FileSystem } from '../../storage/files/file-system.ts'
 import { type BrokerImage, hostOfBroker, type PeerAddress, servesClients } from '../metadata/broker-image.ts'
 import { HANDSHAKE_FEATURES, validateHandshakeFeatures } from '../metadata/features.ts'
@@ -22,6 +23,7 @@ import type { ReplicationThrottleRules } from '../partition/replication-throttle
 import type { ReplicaSource } from '../partition/segment-repairer.ts'
 import { StateMachinePartition } from '../partition/state-machine-partition.ts'
 import type { PeerIdentity } from '../peers/hello.ts'
+import { MIGRATED_FEATURE } from '../peers/hello.ts'
 import { PeerNetwork } from '../peers/peer-network.ts'
 import { RELAY_FEATURE } from '../peers/relays.ts'
 import type { ClusterClock } from './cluster-clock.ts'
@@ -131,7 +133,8 @@ export class ClusterMember {
   /** Opens the peer listener. Rejects if the `peer.listener` address cannot be bound. */
   static async open(context: ClusterMemberContext): Promise<ClusterMember> {
     const { options, environment, logger, replication, clusterId, directoryId } = context
-    const features = [...HANDSHAKE_FEATURES, RELAY_FEATURE]
+    const isMigrated = (await context.fileSystem.stat(`${options.dataDirectory}/${ROLLBACK_NAME}`)) !== null
+    const features = [...HANDSHAKE_FEATURES, RELAY_FEATURE, ...(isMigrated ? [MIGRATED_FEATURE] : [])]
     const stoppingBrokers = new Set<number>()
     const throttle = new LogThrottle(logger, environment)
     const startCount = await readStartCount(context.fileSystem, options.dataDirectory)

@@ -10,7 +10,7 @@ import {
 } from '../../base/peer-schemas.ts'
 import { uuidFromString, uuidToString } from '../../base/uuid.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
-import { deletedTopicTagOf, topicTagOf } from '../../storage/files/file-names.ts'
+import { deletedTopicTagOf, ROLLBACK_NAME, topicTagOf } from '../../storage/files/file-names.ts'
 import { sanitizeForTerminal } from '../../storage/objects/object-store.ts'
 import { ARCHIVE_STATES, partitionOfState } from '../metadata/archive-entry.ts'
 import { retainedReplicas } from '../metadata/partition-image.ts'
@@ -246,7 +246,10 @@ export class ErasureProgress {
       return !retainedReplicas(assigned).some((replica) => nodeOfReplica(replica) === image.nodeId)
     })
     if (hasLeftover) return false
-    const names = (await fileSystem.list(directory.path)).filter((name) => name.endsWith('-delete'))
+    const entries = await fileSystem.list(directory.path)
+    // No pass erases the service logs that a migration has kept.
+    if (entries.includes(ROLLBACK_NAME)) return false
+    const names = entries.filter((name) => name.endsWith('-delete'))
     const earlier = getOrCreate(this.#deletedDirectories, erasure.id, () => names)
     // Later deletions of other topics must not keep the request open, even if they have the name of a covered one.
     const tags = new Set<string | null>(Array.from(covered, topicTagOf))

@@ -20,7 +20,13 @@ import { PeerRejectedError } from './peer-rejected-error.ts'
 const MAGIC = 'millrace-peer'
 /** The range of inter-broker protocol versions that this release supports. */
 const VERSION_MIN = 5
-const VERSION_MAX = 5
+const VERSION_MAX = 6
+/**
+ * The feature of a broker whose data directory was migrated. It offers only the version that no release of format 12
+ * has, because each would replicate records that the other misreads. The messages of versions 5 and 6 are the same.
+ */
+export const MIGRATED_FEATURE = 'migrated'
+const MIGRATED_VERSION_MIN = 6
 
 export const NONCE_BYTES = 32
 const CLUSTER_ID_LENGTH_MAX = 100
@@ -75,7 +81,8 @@ export type Hello = PeerIdentity & ConnectionPurpose
 export function encodeHello(hello: Hello, nonce: Buffer): Buffer {
   const { clusterId, nodeId, directoryId, incarnation, features, channel, pairId, startCount } = hello
   const ids = [clusterId, nodeId, directoryId, incarnation]
-  return packr.pack([VERSION_MIN, VERSION_MAX, ...ids, features, channel, pairId, nonce, startCount])
+  const versionMin = features.includes(MIGRATED_FEATURE) ? MIGRATED_VERSION_MIN : VERSION_MIN
+  return packr.pack([versionMin, VERSION_MAX, ...ids, features, channel, pairId, nonce, startCount])
 }
 
 /** Returns the frame header that carries an encoded HELLO. */

@@ -1,5 +1,8 @@
 import { expect, test } from 'vitest'
 import { PEER_PORT, PeerFixture } from '../../../test/support/fixtures/peer-fixture.ts'
+import { uuidFromBytes } from '../../base/uuid.ts'
+import { packr } from './frame.ts'
+import { encodeHello, MIGRATED_FEATURE, NONCE_BYTES } from './hello.ts'
 
 test.each([
   ['smaller', 1, 2],
@@ -29,3 +32,21 @@ test.each([
     expect(old.lines.join()).toMatch(`node ${older} runs a release that is too old: start a newer one`)
   },
 )
+
+test('offers version 5, the only one of older releases, unless the data directory was migrated', () => {
+  const id = uuidFromBytes(Buffer.alloc(16), 0)
+  const hello = {
+    clusterId: 'c',
+    nodeId: 1,
+    directoryId: id,
+    incarnation: id,
+    channel: 'control',
+    pairId: 0,
+  } as const
+  const rangeOf = (...features: string[]) =>
+    packr.unpack(encodeHello({ ...hello, features }, Buffer.alloc(NONCE_BYTES))).slice(0, 2)
+  expect([rangeOf(), rangeOf(MIGRATED_FEATURE)]).toEqual([
+    [5, 6],
+    [6, 6],
+  ])
+})

@@ -201,12 +201,12 @@ describe('an unauthenticated peer', () => {
     [
       'has no protocol version in common',
       frame(1, ['millrace-peer', packr.pack([7, 9, 'whatever comes then'])]),
-      'no common inter-broker protocol version (the rejected broker supports 7 to 9, its peer 5 to 5)',
+      'no common inter-broker protocol version (the rejected broker supports 7 to 9, its peer 5 to 6)',
     ],
     [
       'uses the previous protocol version',
       frame(1, ['millrace-peer', packr.pack([4, 4, ...ids, [], 'control', 1, nonce])]),
-      'supports 4 to 4, its peer 5 to 5): upgrade the older broker',
+      'supports 4 to 4, its peer 5 to 6): upgrade the older broker',
     ],
   ])('is disconnected if it %s', async (_label, bytes, reason) => {
     const [fixture, broker1, rawPeer] = await startWithRawPeer()

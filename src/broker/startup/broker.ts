@@ -13,6 +13,7 @@ import { checkDirectoryFormat } from '../../storage/directory/directory-format.t
 import { throwIfRestoreUnfinished } from '../../storage/directory/restore-marker.ts'
 import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
 import { TailCache } from '../../storage/log/tail-cache.ts'
+import { migrateDirectory } from '../../storage/migration/migrate-directory.ts'
 import { LazyArchive } from '../archive/lazy-archive.ts'
 import { AuditTopicWriter } from '../auth/audit-topic-writer.ts'
 import { BrokerSecurity } from '../auth/broker-security.ts'
@@ -291,8 +292,9 @@ async function openComponents(
   add(opened, { clock: initial.clock, httpServer: await openHttpServer(initial) })
   const metered = { ...initial, fileSystem: opened.httpServer?.fileSystem ?? initial.fileSystem }
   // Bootstrapping and joining can write to the data directory before it is opened.
-  await checkDirectoryFormat(initial.fileSystem, initial.options.dataDirectory)
   await throwIfRestoreUnfinished(initial.fileSystem, initial.options.dataDirectory)
+  await migrateDirectory({ ...initial, path: initial.options.dataDirectory })
+  await checkDirectoryFormat(initial.fileSystem, initial.options.dataDirectory)
   add(opened, { peerTls: await openPeerTls(metered) })
   const peerNetwork = opened.peerTls === null ? initial.network : encryptedNetwork(opened.peerTls)
   add(opened, { identity: await establishBrokerIdentity({ ...metered, network: peerNetwork }) })

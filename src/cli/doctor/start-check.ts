@@ -2,6 +2,7 @@ import type { Environment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
 import { openEncryption } from '../../broker/encryption/open-encryption.ts'
 import type { BrokerOptions } from '../../broker/options/broker-options.ts'
+import { pendingMigrationOf } from '../../storage/directory/directory-format.ts'
 import type { FileSystem } from '../../storage/files/file-system.ts'
 import { hasRepairAdvice } from '../../storage/inspection/corrupt-journal-advice.ts'
 import { overlayFileSystem } from '../../storage/inspection/overlay-file-system.ts'
@@ -25,6 +26,12 @@ export async function checkStart(
   const { predictStart } = await import('../log/predict-start.ts')
   const results: Diagnosis[] = []
   for (const path of await listBrokerDirectories(disk, options.dataDirectory)) {
+    if ((await pendingMigrationOf(disk, path)) !== null) {
+      results.push(
+        warn(CHECK, `the next start will migrate ${path}: first stop all brokers of the previous release`),
+      )
+      continue
+    }
     const fileSystem = overlayFileSystem(disk)
     const encryption = await openEncryption({ options, fileSystem, environment, logger: silentLogger }, path)
     const isConfigured = path === options.dataDirectory && options.configuredText('node.id') !== null

@@ -39,6 +39,16 @@ function recoveryAction(name: 'resumeOutbox' | 'resetOutbox') {
   }
 }
 
+async function runMigration(
+  context: HttpContext,
+  options: DatabaseOptions & { readonly schema: string },
+): Promise<void> {
+  const database = await databaseOf(context, options)
+  const { OutboxTable } = await import('./outbox-table.ts')
+  const { migrateTable } = await import('./migrate-table.ts')
+  await OutboxTable.use(database, (table) => migrateTable(context, table, options.schema))
+}
+
 function withDatabaseOption(command: CliCommand): CliCommand {
   return withHttpOption(command).option(
     '--database <url>',
@@ -93,5 +103,11 @@ export function addOutboxCommands(program: CliCommand): void {
       'Use it in a copy such as staging, after the outbox was deleted from the cluster, or to move to another cluster. Every row in the table is then in doubt. If such rows stay, the command exits with 1.',
     )
     .examples('millrace outbox reset --in-doubt delete')
+  withDatabaseOption(group.command('migrate'))
+    .description('move the rows of a millrace_outbox table of format 12 to millrace.outbox')
+    .option('--schema <name>', 'schema of the old table', 'public')
+    .httpAction(runMigration)
+    .details('Stop the old relay first. No row is lost or applied twice, and you can repeat the command.')
+    .examples('millrace outbox migrate --database postgres://owner@localhost/shop')
   addOutboxStatusCommands(group)
 }

@@ -42,7 +42,8 @@ export class OutboxRegistry {
   }
 
   /** A successful command always writes an event, so a deposed leader cannot reply. */
-  decide(command: OutboxCommand, requestId: number, { principal, wallMs: nowMs }: ServiceContext) {
+  decide(command: OutboxCommand, requestId: number, context: ServiceContext) {
+    const { principal, wallMs: nowMs } = context
     const reply = (value: OutboxReply, events: readonly OutboxEvent[] = []) =>
       replyWith(requestId, value, events)
     const { outbox } = command
@@ -54,7 +55,8 @@ export class OutboxRegistry {
       return reply(snapshot, [{ kind: 'deleted', outbox }])
     }
     const user = principal ?? ANONYMOUS.name
-    const change = this.#change(command, stored ?? newEntry(outbox, user, nowMs), user, nowMs)
+    const before = stored ?? newEntry(outbox, user, nowMs, context.migratedBatchOf?.(outbox) ?? null)
+    const change = this.#change(command, before, user, nowMs)
     if ('batchError' in change) return reply(change)
     const { entry, events = [] } = change
     const rejection = entry.user === stored?.user ? null : this.#memoryRejection(user)
@@ -193,9 +195,11 @@ export class OutboxRegistry {
   }
 }
 
-function newEntry(id: string, user: string, contactMs: number): OutboxEntry {
+/** @param batch The latest batch if format 12, which has receipts but no registry, has used the outbox. */
+function newEntry(id: string, user: string, contactMs: number, batch: number | null): OutboxEntry {
   const history = { isSettled: true, rememberedFrom: 0, forgottenUntilMs: Number.MIN_SAFE_INTEGER }
-  return { id, user, batch: null, contactMs, ...history, report: null, problem: null }
+  const entry = { id, user, batch, contactMs, ...history, report: null, problem: null }
+  return batch === null ? entry : forget(entry, batch + 1, contactMs).entry
 }
 
 /** Removes the batches before `endBatch` from the history. Their rows were created until `newestMs`. */

@@ -135,6 +135,8 @@ export interface ServiceContext extends DecisionContext, ValueReader {
   hasPendingEffects(target: PartitionId): boolean
   /** Yields the records that the output buffer holds. Absent if the state machine runs outside a broker. */
   pendingRecords?(): Iterable<EffectRecord>
+  /** See `RowReceipts.migratedBatchOf`. Absent if the state machine runs outside a broker. */
+  migratedBatchOf?(outbox: string): number | null
   /**
    * Returns the next offset to consume from an input partition, or null if nothing has been consumed from it.
    */

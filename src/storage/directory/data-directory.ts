@@ -11,6 +11,7 @@ import { type DiskSpaceLimits, DiskSpaceMonitor } from '../files/disk-space-moni
 import { DiskStallMonitor, type MonitoredLog } from '../files/disk-stall-monitor.ts'
 import {
   deletedPartitionName,
+  LOCK_NAME,
   parentDirectory,
   parsePartitionName,
   partitionName,
@@ -59,7 +60,6 @@ import { createPartitionDirectory } from './partition-directories.ts'
 import { PartitionOperationTracker } from './partition-operation-tracker.ts'
 import { throwIfRestoreUnfinished } from './restore-marker.ts'
 
-const LOCK_NAME = '.lock'
 const CHECKPOINT_INTERVAL_MS = 60000
 /** Under load, a periodic checkpoint takes up to this many steps, so that its syncs do not delay producers. */
 const CHECKPOINT_STEPS_MAX = 125

@@ -1,5 +1,6 @@
 import {
   FORMAT_VERSION,
+  MIGRATED_FORMAT_VERSION,
   RELEASE_LEVEL_MAX,
   unsupportedFormatMessage,
   unsupportedLevelMessage,
@@ -12,7 +13,7 @@ import {
   validateBatchHeader,
 } from '../../protocol/record-batch.ts'
 import { RecordCursor } from '../../protocol/record-cursor.ts'
-import { JOURNAL_NAME, JOURNAL_SNAPSHOT_NAME } from '../files/file-names.ts'
+import { JOURNAL_NAME, JOURNAL_SNAPSHOT_NAME, ROLLBACK_NAME } from '../files/file-names.ts'
 import { type FileSystem, readFileIfExists, replaceFileAtomically } from '../files/file-system.ts'
 import { nullIfDamaged, StorageError } from '../files/storage-error.ts'
 
@@ -28,6 +29,18 @@ const INTERNAL_PREFIX = '__millrace_'
 const METADATA_DIRECTORY = `${INTERNAL_PREFIX}metadata-0`
 /** The high four bits of the first byte of a MessagePack array with up to 15 elements. */
 const FIXARRAY = 0x90
+/** The content of `format-version` while a migration replaces files. Older releases take it for a newer format. */
+export const MIGRATING_VERSION = 1213
+
+/** Resolves to the phase with which `migrateDirectory` must continue, or to null if there is nothing to migrate. */
+export async function pendingMigrationOf(
+  fileSystem: FileSystem,
+  path: string,
+): Promise<'prepare' | 'replace' | null> {
+  const version = await versionOf(fileSystem, path)
+  if (version === MIGRATED_FORMAT_VERSION) return 'prepare'
+  return version === MIGRATING_VERSION ? 'replace' : null
+}
 
 /**
  * Checks a data directory's format version and feature level without writing to disk. Call it before locking or
@@ -36,10 +49,13 @@ const FIXARRAY = 0x90
  * @throws StorageError `unsupported-format`
  */
 export async function checkDirectoryFormat(fileSystem: FileSystem, path: string): Promise<void> {
-  if ((await fileSystem.stat(path))?.isDirectory !== true) return
   await checkFeatureLevel(fileSystem, path)
-  const version = (await readFormatFile(fileSystem, path)) ?? (await inferVersion(fileSystem, path))
+  const version = await versionOf(fileSystem, path)
   if (version === null || version === FORMAT_VERSION) return
+  if (version === MIGRATED_FORMAT_VERSION || version === MIGRATING_VERSION) {
+    const message = `the data directory has format version ${MIGRATED_FORMAT_VERSION}: start the broker, which migrates it`
+    throw new StorageError('unsupported-format', path, message)
+  }
   const advice =
     'run that version. To move to this release, create a new broker or cluster, each broker with an empty --data directory, and copy the records over: this release cannot join a cluster of that version'
   const message =
@@ -55,7 +71,12 @@ export async function checkDirectoryFormat(fileSystem: FileSystem, path: string)
  */
 export async function ensureFormatFile(fileSystem: FileSystem, path: string): Promise<void> {
   if ((await readFormatFile(fileSystem, path)) === null)
-    await replaceFileAtomically(fileSystem, path, FORMAT_FILE_NAME, encodeFormatFile(FORMAT_VERSION))
+    await writeFormatVersion(fileSystem, path, FORMAT_VERSION)
+}
+
+/** Durably replaces `format-version`. */
+export function writeFormatVersion(fileSystem: FileSystem, path: string, version: number): Promise<void> {
+  return replaceFileAtomically(fileSystem, path, FORMAT_FILE_NAME, encodeFormatFile(version))
 }
 
 /**
@@ -76,9 +97,13 @@ export async function checkFeatureLevel(fileSystem: FileSystem, path: string): P
   )
 }
 
-/** Durably stores a data directory's feature level. Releases without that level then reject the directory. */
-export function writeFeatureLevel(fileSystem: FileSystem, path: string, level: number): Promise<void> {
-  return replaceFileAtomically(fileSystem, path, LEVEL_FILE_NAME, encodeFormatFile(level))
+/**
+ * Durably stores a data directory's feature level. Releases without that level then reject the directory, so this also
+ * removes the files that a migration has kept for a rollback.
+ */
+export async function writeFeatureLevel(fileSystem: FileSystem, path: string, level: number): Promise<void> {
+  await fileSystem.removeDirectory(`${path}/${ROLLBACK_NAME}`)
+  await replaceFileAtomically(fileSystem, path, LEVEL_FILE_NAME, encodeFormatFile(level))
 }
 
 /** Returns the contents of the `format-version` or `feature-level` file. */
@@ -98,6 +123,11 @@ export function metadataFormatVersion(batches: Buffer): number | null {
       return batches[cursor.valuePosition + 1]!
   }
   return null
+}
+
+async function versionOf(fileSystem: FileSystem, path: string): Promise<number | 'unknown' | null> {
+  if ((await fileSystem.stat(path))?.isDirectory !== true) return null
+  return (await readFormatFile(fileSystem, path)) ?? (await inferVersion(fileSystem, path))
 }
 
 async function readFormatFile(

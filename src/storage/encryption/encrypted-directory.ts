@@ -1,13 +1,14 @@
-import { parsePartitionName } from '../files/file-names.ts'
+import { parsePartitionName, ROLLBACK_NAME } from '../files/file-names.ts'
 import { type FileSystem, wrapFileSystem } from '../files/file-system.ts'
 import { isResourceExhaustion } from '../files/storage-error.ts'
 import { encryptSegments, SEGMENT_NAME } from './encrypted-file-system.ts'
 import { KeyRing } from './key-ring.ts'
 import { throwIfEncryptedSegment } from './unencrypted-directory.ts'
 
-/** Yields the paths of all files with records in a data directory, including those of deleted partitions. */
+/** Yields the paths of all files with records in a data directory, including those of deleted partitions and for a rollback. */
 export async function* recordFiles(fileSystem: FileSystem, path: string): AsyncGenerator<string> {
   for (const entry of await fileSystem.list(path)) {
+    if (entry === ROLLBACK_NAME) yield* recordFiles(fileSystem, `${path}/${entry}`)
     if (parsePartitionName(entry) === null && !entry.endsWith('-delete')) continue
     if ((await fileSystem.stat(`${path}/${entry}`))?.isDirectory !== true) continue
     for (const name of await fileSystem.list(`${path}/${entry}`))

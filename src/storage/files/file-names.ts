@@ -25,6 +25,11 @@ export const PROCESSES_NAME = 'processes'
 /** The file with the number of processes that last ran. It is outside their folder, so it outlasts a failed mount. */
 export const PROCESS_COUNT_NAME = 'process-count'
 
+/** The file that a process locks while it uses a data directory. */
+export const LOCK_NAME = '.lock'
+/** The folder with the files that undo a migration. It has records of internal topics, and finalization removes it. */
+export const ROLLBACK_NAME = 'before-migration'
+
 export const DELETED_SUFFIX = '.deleted'
 export const SNAPSHOT_SUFFIX = '.snapshot'
 /** The suffix of a segment file that compaction is still writing. */

@@ -1,13 +1,13 @@
 import { unpack } from 'msgpackr'
 import { describe, expect, it } from 'vitest'
-import { readReleaseFile, recordedVersions } from '../releases.ts'
+import { FORMAT_12, readReleaseFile, recordedVersions } from '../releases.ts'
 import { differencesIn } from './check-data-set.ts'
 import { COPIES, type DataSet } from './data-set.ts'
 import { missingSamples } from './stored-kinds.ts'
 
 const dataSetOf = (version: string): DataSet => unpack(readReleaseFile(version, 'data-set.msgpack.br'))
 
-describe.each(recordedVersions())('the data of release %s', (version) => {
+describe.each([FORMAT_12, ...recordedVersions()])('the data of release %s', (version) => {
   it.each(COPIES)('has all its content in the copy "%s"', async (copy) => {
     expect(await differencesIn(dataSetOf(version), copy)).toEqual([])
   })

@@ -2,7 +2,11 @@ import { pack } from 'msgpackr'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { encodeManifest, manifestKey } from '../../../src/backup/repository/manifest.ts'
 import { PackWriter } from '../../../src/backup/repository/pack-file-writer.ts'
-import { FORMAT_VERSION, RELEASE_LEVEL_MAX } from '../../../src/base/format-version.ts'
+import {
+  FORMAT_VERSION,
+  MIGRATED_FORMAT_VERSION,
+  RELEASE_LEVEL_MAX,
+} from '../../../src/base/format-version.ts'
 import { RELEASE_FEATURE } from '../../../src/broker/metadata/features.ts'
 import { MetadataState } from '../../../src/broker/metadata/metadata-image.ts'
 import { fileSystemForRestore } from '../../../src/cli/common/data-key.ts'
@@ -62,7 +66,7 @@ it.each<[string, (disk: MemoryFileSystem) => unknown]>([
   await expectRejected(
     disk,
     new RegExp(
-      `has (format version 1, .* only version ${FORMAT_VERSION}|an unknown format version).*empty --data directory`,
+      `has (format version 1, .* only versions 12 and ${FORMAT_VERSION}|an unknown format version).*empty --data directory`,
     ),
   )
 })
@@ -81,7 +85,7 @@ it.each(['lost', 'corrupt'])('rewrites a %s format-version file', async (state) 
   expect(fileSystem.peek(FORMAT_FILE)).toEqual(encodeFormatFile(FORMAT_VERSION))
 })
 
-it.each([1, FORMAT_VERSION - 1, FORMAT_VERSION + 1])(
+it.each([1, MIGRATED_FORMAT_VERSION - 1, FORMAT_VERSION + 1])(
   'does not skip, restore or prune a backup of format version %i',
   async (format) => {
     const backups = new MemoryBackups()

@@ -41,13 +41,12 @@ async function growAndShrink([a, b, c, d]: Machines): Promise<void> {
   await a.run(`${grow('partition move')}\n${grow('cluster health')}`)
 
   const upgrade = commandsIn('upgrades.md', 'Rolling upgrade')
-  await a.run(upgrade('--hold'))
   for (const [index, machine] of [a, b, c].entries()) {
     await machine.stop()
     machine.start(peersCommand(index + 1))
     await machine.run(commandsIn('upgrades.md', 'Rolling restart').blocks[0]!)
   }
-  await a.run(upgrade.blocks[1]!)
+  await a.run(upgrade.blocks[0]!)
 
   const decommission = scaling('Remove a broker').blocks[0]!
   await a.fails(decommission, /add a broker first/)

@@ -10,7 +10,7 @@ import { messageOf } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/logger.ts'
 import { sleep } from '../../../base/timing.ts'
 import { METADATA_TOPIC } from '../../../broker/metadata/internal-topics.ts'
-import { checkDirectoryFormat } from '../../../storage/directory/directory-format.ts'
+import { checkDirectoryFormat, pendingMigrationOf } from '../../../storage/directory/directory-format.ts'
 import { readMetaProperties } from '../../../storage/directory/directory-identity.ts'
 import { throwIfRestoreUnfinished } from '../../../storage/directory/restore-marker.ts'
 import { PROCESS_COUNT_NAME, PROCESSES_NAME } from '../../../storage/files/file-names.ts'
@@ -128,7 +128,8 @@ export async function lockHostDirectory(
   environment: Environment,
   root: string,
 ): Promise<FileLock> {
-  await checkDirectoryFormat(fileSystem, root)
+  // Each broker migrates its own directory.
+  if ((await pendingMigrationOf(fileSystem, root)) === null) await checkDirectoryFormat(fileSystem, root)
   await throwIfRestoreUnfinished(fileSystem, root)
   await fileSystem.makeDirectory(root)
   await fileSystem.makeDirectory(`${root}/${PROCESSES_NAME}`)

@@ -54,7 +54,10 @@ export class JobMachine implements ServiceMachine<Command, QueueEvent, JobReply,
   readonly receipts: ReceiptCapability<Command, JobReply> = {
     ...ENQUEUE_RECEIPTS,
     // A queue gets its hash key when it is created, so the callers' keys end with the queue's jobs.
-    scopeOf: (command) => this.#store.get(queueOf(command))?.stored.hashKey,
+    scopeOf: (command) => {
+      const stored = this.#store.get(queueOf(command))?.stored
+      return stored?.receiptScope ?? stored?.hashKey
+    },
   }
   readonly input: InputCapability<QueueEvent, Command> = this
   readonly output: OutputCapability<Command, QueueEvent, JobReply> = this

@@ -161,5 +161,5 @@ function toStoredQueue(
   const isSame = before !== undefined && isSameJson(before.settings, settings)
   const version = isSame ? before.version : uniqueId()
   const hashKey = before?.hashKey ?? uniqueId() + uniqueId()
-  return { name, settings, owner, version, hashKey, isPaused: before?.isPaused }
+  return { ...before, name, settings, owner, version, hashKey, isPaused: before?.isPaused }
 }

@@ -52,6 +52,8 @@ export interface StoredQueue {
   readonly version: string
   /** The random key of the queue's hashes. It is never sent to a client. */
   readonly hashKey: string
+  /** The scope of the callers' idempotency keys. Default: `hashKey`. Empty in a queue from format 12. */
+  readonly receiptScope?: string | undefined
   /** Not a setting, so that an application that saves its queues at startup does not resume them. */
   readonly isPaused?: boolean | undefined
 }

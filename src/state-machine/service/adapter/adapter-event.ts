@@ -85,8 +85,8 @@ export interface RowReceiptsEvent extends RelayBatch {
   readonly isClosed: boolean
   /** The IDs of applied rows, separated by spaces. */
   readonly rowIds: string
-  /** If true, the event removes the outbox's entry instead. */
-  readonly isDeletion: boolean
+  /** If true, the event removes the outbox's entry instead. Null in an entry of format 12. */
+  readonly isDeletion: boolean | null
 }
 
 /**
@@ -268,7 +268,9 @@ function decodeFields(fields: unknown[]): InternalEvent | null {
       return { kind: 'values', keys, ends, bytes }
     }
     case 40: {
-      const [user, outbox, batch, isClosed, rowIds, isDeletion] = fields.slice(1) as EncodedReceipts
+      const [user, outbox, batch, isClosed, rowIds, last] = fields.slice(1) as EncodedReceipts
+      // Format 12 has null or the ID of an evicted outbox there.
+      const isDeletion = typeof last === 'boolean' ? last : null
       return { kind: 'receipts', user, outbox, batch, isClosed, rowIds, isDeletion }
     }
     case 20:
@@ -278,7 +280,7 @@ function decodeFields(fields: unknown[]): InternalEvent | null {
   }
 }
 
-type EncodedReceipts = [string, string, number, boolean, string, boolean]
+type EncodedReceipts = [string, string, number, boolean, string, unknown]
 type EncodedTarget = [number, number, number, number]
 type EncodedRecord = [Buffer | null, Buffer | null, [string, Buffer | null][]?]
 

@@ -130,6 +130,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
       outputBuffer,
       quotas,
       storesReply,
+      migratedBatchOf: this.#rowReceipts.migratedBatchOf,
       values: values ?? NO_VALUES,
     })
     this.decisions = new DecisionBuilder({

@@ -29,6 +29,7 @@ interface ServiceContextFactoryOptions {
   readonly outputBuffer: OutputBuffer
   readonly quotas: OutputQuotas
   readonly storesReply: ServiceContext['storesReply']
+  readonly migratedBatchOf: (outbox: string) => number | null
 }
 
 /**
@@ -99,6 +100,7 @@ export class ServiceContextFactory {
       isOutputFull: this.#isOutputFull,
       hasPendingEffects: this.#hasPendingEffects,
       pendingRecords: this.#pendingRecords,
+      migratedBatchOf: this.#options.migratedBatchOf,
       positionOf: this.#positionOf,
       routeOf: (topic, record, actor, origin) => {
         if (!access.mayWrite(actor, topic)) return 'denied'

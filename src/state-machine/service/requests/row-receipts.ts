@@ -29,6 +29,12 @@ export class RowReceipts {
     this.#memory = memory
   }
 
+  /** Returns the latest batch of an outbox that was last used with format 12, or null. */
+  readonly migratedBatchOf = (outbox: string): number | null => {
+    const latest = this.#latest.get(outbox)
+    return latest?.isDeletion === null ? latest.batch : null
+  }
+
   /** Applies a command's rows or closes its batch. It always writes an event, so a deposed leader cannot reply. */
   decide<Command, Event, Reply>(
     command: RelayCommand,
