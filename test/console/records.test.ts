@@ -188,6 +188,43 @@ test('does not import records that retention would delete at once', async () => 
   expect(await read('last-year')).toEqual([])
 })
 
+test('exports all matches, and says so if a maximum leaves some out', async () => {
+  await create('exported')
+  for (const _ of [1, 2]) await write('exported', ...Array(600).fill({ value: 'v' }))
+  const ui = await open(api.httpUrl, 'topics/exported')
+  async function download(maximum: string): Promise<number> {
+    await ui.click('Export')
+    if (maximum !== '') await ui.fill({ 'Maximum number of records': maximum })
+    const [file] = await Promise.all([ui.page.waitForEvent('download'), ui.click('Download')])
+    return (await readFile(await file.path(), 'utf8')).trimEnd().split('\n').length
+  }
+  expect(await download('')).toBe(1200)
+  expect(await download('1000')).toBe(1000)
+  await ui.see('and more match', ui.dialog)
+})
+
+test('rejects an import for a missing partition before any write, and counts what a stopped one wrote', async () => {
+  await create('narrow', 2)
+  await api.call('POST', '/v1/configs/topic/narrow', { set: { 'cleanup.policy': 'compact' } })
+  const ui = await open(api.httpUrl, 'topics/narrow')
+  ui.allowFailures(422)
+  await ui.click('Import')
+  async function submit(...records: object[]): Promise<void> {
+    const buffer = Buffer.from(records.map((record) => JSON.stringify(record)).join('\n'))
+    await ui.dialog
+      .getByLabel('JSON lines file')
+      .setInputFiles({ name: 'a.jsonl', mimeType: 'text/plain', buffer })
+    await ui.dialog.locator('[type=submit]').click()
+  }
+  const valid = { partition: 0, key: 'k', value: 'v' }
+  await submit(valid, { ...valid, partition: 2 })
+  await ui.see('Some are for partition 2', ui.dialog)
+  expect(await read('narrow')).toEqual([])
+  // A compacted topic rejects a record without a key.
+  await submit(valid, { partition: 1, value: 'v' })
+  await ui.see('stopped after writing 1 record:', ui.dialog)
+})
+
 test('hides the export if the operator has disabled it', async () => {
   const own = await AdminApi.start({ settings: { 'console.export.enable': 'false' } })
   onTestFinished(() => own.stop())

@@ -1,4 +1,4 @@
-import { createReadStream } from 'node:fs'
+import { createReadStream, statSync } from 'node:fs'
 import { RateThrottle } from '../../base/rate-throttle.ts'
 import { describeConfigs } from '../../kafka-client/admin/config-admin.ts'
 import { findOrAutoCreateTopic, findTopic } from '../../kafka-client/admin/topic-admin.ts'
@@ -83,7 +83,7 @@ async function produce(session: CliSession, topic: string, options: ProduceOptio
     for await (const bytes of tracker.untilStopped(readInputs(session, options))) {
       line++
       const record = parseRecord(bytes, line)
-      if (line === 1) await target.ensureExists()
+      if (line === 1) await checkPartitions(session, options, await target.ensureExists())
       if (record.timestampMs !== undefined && !options.allowExpired)
         await target.checkRetention(record.timestampMs, line)
       if (throttle !== null) await throttle.acquire()
@@ -104,6 +104,25 @@ async function produce(session: CliSession, topic: string, options: ProduceOptio
   const messages = hasWritten || tracker.failure !== null ? tracker.summary() : [target.emptyInputMessage]
   if (!json) for (const text of messages) io.log(text)
   return tracker.failure === null ? EXIT_OK : printError(io, json, tracker.failure)
+}
+
+/** Rejects an import from files before its first write if a record names a missing partition. A pipe cannot be read twice. */
+async function checkPartitions(
+  session: CliSession,
+  options: ProduceOptions,
+  partitionCount: number,
+): Promise<void> {
+  const isFile = (path: string) => statSync(path, { throwIfNoEntry: false })?.isFile()
+  if (!(options.fromJson || options.format?.includes('%p')) || !options.file?.every(isFile)) return
+  const parseRecord = createRecordParser(options)
+  let line = 0
+  for await (const bytes of readInputs(session, options)) {
+    const { partition = 0 } = parseRecord(bytes, ++line)
+    if (partition >= partitionCount)
+      throw new CliError(
+        `input line ${line} is for partition ${partition}, but the topic has only ${formatCount(partitionCount, 'partition')}: add partitions, or pass --partition`,
+      )
+  }
 }
 
 function checkOptions({ fromJson, key, keySeparator, format, singleRecord }: ProduceOptions): void {
@@ -182,10 +201,10 @@ class TargetTopic {
   }
 
   /**
-   * Auto-creates the topic if necessary. Call it before sending the first record.
+   * Auto-creates the topic if necessary. Call it before sending the first record. Resolves to the partition count.
    * @throws CliError if the topic is missing and auto-creation is disabled
    */
-  async ensureExists(): Promise<void> {
+  async ensureExists(): Promise<number> {
     const { cluster, io, json } = this.#session
     const topic = this.#topic
     try {
@@ -195,13 +214,14 @@ class TargetTopic {
         () => findOrAutoCreateTopic(cluster, topic),
         policy,
       )
-      if (this.#missing === null) return
+      if (this.#missing === null) return partitions.length
       const { suggestion } = this.#missing
       if (json) io.log(formatJson({ topic, partitions: partitions.length, created: true }))
       else
         io.log(
           `auto-created topic ${topic} with ${formatCount(partitions.length, 'partition')}${suggestion === null ? '' : ` (${suggestion})`}`,
         )
+      return partitions.length
     } catch (error) {
       if (!isKafkaError(error, 'UNKNOWN_TOPIC_OR_PARTITION')) throw error
       const suggestion = this.#missing?.suggestion ?? null

@@ -1,6 +1,9 @@
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { runCli } from '../../../test/support/clients/run-cli.ts'
 import { AdminApi } from '../../../test/support/fixtures/admin-api.ts'
+import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
 import { ensureTopic } from '../../kafka-client/admin/topic-admin.ts'
 
 let api: AdminApi
@@ -34,5 +37,16 @@ it('ensureTopic rejects an existing topic that lacks a required config', async (
   await cli('topic create plain')
   await expect(ensureTopic(cluster, { name: 'plain' }, required)).rejects.toThrow(
     'millrace config set topic plain retention.ms=-1',
+  )
+})
+
+it('produce rejects a file for more partitions than the topic has before it writes a record', async () => {
+  await cli('topic create narrow')
+  const file = join(testDirectory(), 'export.jsonl')
+  await writeFile(file, [0, 2].map((partition) => JSON.stringify({ partition, value: 'v' })).join('\n'))
+  const { exitCode, notes } = await cli(`produce narrow --from-json --file ${file}`)
+  expect([exitCode, notes.at(-1)]).toEqual([1, expect.stringContaining('input line 2 is for partition 2')])
+  expect((await cli(`produce narrow --from-json --file ${file} --partition 0`)).notes).toContain(
+    '  partition 0: 2 (offsets 0 to 1)',
   )
 })

@@ -1,6 +1,6 @@
 import { useEffect, useState } from 'preact/hooks'
-import type { StoredRecord } from '../../../../sdk/javascript/src/client.ts'
-import { api, errorMessage } from '../../lib/api.ts'
+import { HttpProblemError, type StoredRecord } from '../../../../sdk/javascript/src/client.ts'
+import { api, errorMessage, isTemporary } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatCount } from '../../lib/format.ts'
 import { identity } from '../../lib/session.ts'
@@ -37,17 +37,33 @@ export function ExportRecords(props: ExportProps) {
 
 function ExportForm(props: ExportProps) {
   const [format, setFormat] = useState<keyof typeof FORMATS>('jsonl')
-  const [limit, setLimit] = useState('1000')
-  const [{ count, error }, setState] = useState<{ count?: number; error?: unknown }>({})
+  const [limit, setLimit] = useState('')
+  const [{ count, error, warning }, setState] = useState<{
+    count?: number
+    error?: unknown
+    warning?: string
+  }>({})
   const [controller] = useState(new AbortController())
   useEffect(() => () => controller.abort(), [])
   async function run(): Promise<void> {
     setState({ count: 0 })
-    const records = await readRecords(props, Number(limit), controller.signal, (count) => setState({ count }))
+    const countMax = limit === '' ? Number.POSITIVE_INFINITY : Number(limit)
+    // One more record shows whether the limit has cut the export short.
+    const found = await readRecords(props, countMax + 1, controller.signal, (count) => setState({ count }))
+    const records = found.slice(0, countMax)
+    const isNewestFirst = props.query.direction === 'backward'
+    // An import must write the records in their original order.
+    if (isNewestFirst) records.reverse()
     const lines = format === 'csv' ? [COLUMNS.join(), ...records.map(csvLine)] : records.map(jsonLine)
     const href = URL.createObjectURL(new Blob(lines.map((line) => `${line}\n`)))
     Object.assign(document.createElement('a'), { href, download: `${props.topic}.${format}` }).click()
     URL.revokeObjectURL(href)
+    if (found.length > countMax) {
+      const part = `${isNewestFirst ? 'newest' : 'first'} ${formatCount(countMax, 'record')}`
+      return setState({
+        warning: `The file has only the ${part}, and more match. Clear the maximum to export all.`,
+      })
+    }
     showToast(`Exported ${formatCount(records.length, 'record')}`)
     closeDialog()
   }
@@ -58,12 +74,19 @@ function ExportForm(props: ExportProps) {
   return (
     <form class="stack" onSubmit={submit}>
       <p class="muted">
-        Downloads the records that match the current search, in full. The file lists the oldest first.
+        Downloads the records that match the current search. The file lists the oldest first.
       </p>
       <SelectField label="Format" options={FORMATS} value={format} onChange={setFormat} />
-      <TextField label="Maximum number of records" type="number" required value={limit} onChange={setLimit} />
+      <TextField
+        label="Maximum number of records"
+        type="number"
+        placeholder="All"
+        value={limit}
+        onChange={setLimit}
+      />
       <div class="dialog-footer">
         {error !== undefined && <Notice tone="bad">{errorMessage(error)}</Notice>}
+        {warning !== undefined && <Notice tone="warning">{warning}</Notice>}
         {count !== undefined && <Notice>{formatCount(count, 'record')} so far…</Notice>}
         <button type="button" onClick={closeDialog}>
           Cancel
@@ -100,8 +123,7 @@ async function readRecords(
     if (data.remaining === 0) break
     cursor = data.next
   }
-  // An import must write the records in their original order.
-  return query.direction === 'backward' ? records.reverse() : records
+  return records
 }
 
 function jsonLine(record: StoredRecord): string {
@@ -179,11 +201,20 @@ async function importFile(topic: string, file: File, partition: string): Promise
   }
   if (batches.length === 0) throw new Error('The file has no records.')
   await checkRetention(topic, batches.flat())
+  await checkPartitions(topic, batches.flat())
   let count = 0
   for (const body of batches) {
     await api.POST('/v1/topics/{topic}/records', { params: { path: { topic } }, body }).catch((error) => {
+      // The broker writes each partition separately, and returns a receipt for each record that it has stored.
+      const { records: receipts = [] } = (error instanceof HttpProblemError ? error.problem : {}) as {
+        records?: unknown[]
+      }
+      const storedCount = receipts.filter(Boolean).length
+      const unknown = isTemporary(error)
+        ? `, and up to ${body.length - storedCount} more may have been written`
+        : ''
       throw new Error(
-        `The import stopped after ${formatCount(count, 'record')}, and some of the next ${body.length} may have been written: ${errorMessage(error)}`,
+        `The import stopped after writing ${formatCount(count + storedCount, 'record')}${unknown}: ${errorMessage(error)}`,
       )
     })
     count += body.length
@@ -203,5 +234,14 @@ async function checkRetention(topic: string, records: readonly StoredRecord[]): 
   if (expired.length > 0)
     throw new Error(
       `Retention would delete ${formatCount(expired.length, 'record')} at once, so none were imported. Raise the topic's retention.ms first.`,
+    )
+}
+
+async function checkPartitions(topic: string, records: readonly StoredRecord[]): Promise<void> {
+  const { data } = await api.GET('/v1/topics/{topic}', { params: { path: { topic } } })
+  const outside = records.find(({ partition }) => partition >= data.partitions.length)
+  if (outside !== undefined)
+    throw new Error(
+      `No records were imported. Some are for partition ${outside.partition}, but ${topic} has only ${formatCount(data.partitions.length, 'partition')}. Add partitions, or set Partition.`,
     )
 }
