@@ -11,6 +11,9 @@ const ACCEPTED: Readonly<Record<string, string>> = {
   'config broker features.auto.activation': 'still accepted, but only an operator finalizes an upgrade',
   'config broker features.auto.activation.delay.ms': 'as above',
   'cli cluster features --no-hold': 'it turned on automatic finalization, which closed the rollback unasked',
+  'GET /v1/topics/{topic}/records/search parameters.query.cursor has another pattern':
+    'it accepts more cursors',
+  'GET /v1/dead-letters/{topic}/records parameters.query.cursor has another pattern': 'as above',
 }
 
 const unaccepted = (findings: readonly string[]) => findings.filter((finding) => !(finding in ACCEPTED))
