@@ -36,7 +36,7 @@ test('a customer must confirm that an endpoint with another origin loses its cus
   const link = await fixture.createLink('acme')
   const ui = await open(fixture.url, null)
   await ui.page.goto(link.url)
-  await ui.click(`${receiver.url}/old`)
+  await ui.page.getByRole('link', { name: '/old' }).click()
   await act(ui, 'Edit', { URL: `${receiver.url}/new` })
   await act(ui, 'Send test')
   await ui.click('Done')

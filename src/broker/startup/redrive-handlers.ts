@@ -29,7 +29,8 @@ export function createRedriveHandlers(
   ): Promise<RedeliveryResult> {
     if (releaseLevelOf(metadata.image) < REDRIVE_IN_PLACE_LEVEL)
       return {
-        reason: "the cluster's upgrade is not finalized: finalize it, or choose a destination with --to",
+        reason:
+          "the cluster's upgrade is not finalized: run 'millrace cluster features --upgrade', or choose a destination with --to",
       }
     if (!request.isShareGroup) return services.redeliver('webhooks', request)
     const partition = registry.get(request.topic, request.partition)

@@ -429,6 +429,15 @@ class WebhookTest:
 
 
 @dataclass(frozen=True)
+class WebhookDeadLetter:
+    """The position of the dead letter from which a redrive or replay has read a record."""
+
+    topic: str
+    partition: int
+    offset: int
+
+
+@dataclass(frozen=True)
 class WebhookAttempt:
     """An entry in a webhook's delivery log. `type` determines which fields are set."""
 
@@ -451,6 +460,8 @@ class WebhookAttempt:
     next: datetime | None
     count: int | None
     reason: str | None
+    last_offset: int | None = None
+    dead_letter: WebhookDeadLetter | None = None
 
 
 @dataclass(frozen=True)
