@@ -159,6 +159,29 @@ describe("a webhook's dead letters", () => {
     await expectDelivered('down')
   })
 
+  test.each(['none', 'key'])(
+    'arrive once if they are replayed again while the circuit is open, with ordering %s',
+    async (ordering) => {
+      const id = `open-${ordering}`
+      await failWebhook(id)
+      const breaker = { min_requests: 1, open_ms: 3_600_000 }
+      await call('PUT', `webhooks/${id}`, {
+        url: `${receiver.url}/${id}`,
+        topics: [id],
+        retry: { schedule_ms: [3_600_000] },
+        concurrency: 1,
+        ordering,
+        breaker,
+      })
+      failing.set(`/${id}`, 503)
+      await replay(id, FAILED)
+      await attemptsOf(id, 'breaker', 1)
+      failing.delete(`/${id}`)
+      await replay(id, FAILED)
+      await expectDelivered(id)
+    },
+  )
+
   test('become one new dead letter each if they fail again', async () => {
     await failWebhook('again')
     failing.set('/again', 400)
