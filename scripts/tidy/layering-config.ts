@@ -630,6 +630,7 @@ export const PURE_EXCEPTIONS = [
   'src/state-machine/service/requests/acl-filtered-pagination.ts',
   'src/state-machine/service/requests/crud-routes.ts',
   'src/state-machine/service/requests/link-route.ts',
+  'src/state-machine/service/requests/patch-route.ts',
   'src/state-machine/service/requests/receipt-store.ts',
   'src/state-machine/service/timers/timer-dispatcher.ts',
   'src/state-machine/service/values/value-store.ts',

@@ -70,17 +70,19 @@ export class EmbeddedBroker {
   /** The in-memory file system, or null if the broker uses a real directory. */
   readonly disk: MemoryFileSystem | null
   readonly #broker: Broker
+  readonly #httpScheme: 'http' | 'https'
   readonly #temporaryDirectory: string | null
   readonly #poolTrimming = new PeriodicTask(systemEnvironment, TRIM_INTERVAL_MS, BufferPool.trimAll).start()
   #closing: Promise<void> | null = null
 
-  private constructor(broker: Broker, location: DataLocation) {
+  private constructor(broker: Broker, location: DataLocation, options: BrokerOptions) {
     const { host, port } = broker.listeners[0]!
     this.host = host
     this.port = port
     this.dataDirectory = broker.dataDirectory
     this.disk = location.disk
     this.#broker = broker
+    this.#httpScheme = options.protocolOf('HTTP').endsWith('SSL') ? 'https' : 'http'
     this.#temporaryDirectory = location.temporaryDirectory
   }
 
@@ -109,7 +111,7 @@ export class EmbeddedBroker {
         logger,
         ...(location.disk === null ? {} : { fileSystem: location.disk as FileSystem }),
       })
-      const embedded = new EmbeddedBroker(broker, location)
+      const embedded = new EmbeddedBroker(broker, location, brokerOptions)
       if (topics.length > 0) await embedded.#createTopicsOrClose(topics)
       return embedded
     } catch (error) {
@@ -126,7 +128,7 @@ export class EmbeddedBroker {
   /** The URL of the HTTP API, or null unless `http.listener` is set. Use `127.0.0.1:0` for a free port. */
   get httpUrl(): string | null {
     const address = this.#broker.http
-    return address && `http://${formatHostAndPort(address)}`
+    return address && `${this.#httpScheme}://${formatHostAndPort(address)}`
   }
 
   /** The `host:port` for Redis clients, or null unless `resp.listener` is set. Use `127.0.0.1:0` for a free port. */

@@ -144,7 +144,7 @@ type RouteAccess =
 
 /** An endpoint of the HTTP listener: its method, path, access check and handler. */
 export interface HttpRoute extends HttpRouteSchema {
-  readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE'
+  readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'
   /** The path pattern. A segment of the form `:name` matches any single segment. */
   readonly path: string
   readonly requires: RouteAccess

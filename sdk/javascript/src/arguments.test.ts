@@ -12,7 +12,7 @@ const CALLS: Record<string, Record<string, unknown[]>> = {
   limits: {
     list: [OPTIONS],
     'get delete partitionBy listOverrides': ['a', OPTIONS],
-    set: ['a', OPTIONS, OPTIONS],
+    'set replace': ['a', OPTIONS, OPTIONS],
     setOverride: ['a', 'a', OPTIONS, OPTIONS],
     'deleteOverride check refund penalty reset': ['a', 'a', OPTIONS],
     'release block': ['a', 'a', 'a', OPTIONS],
@@ -30,7 +30,11 @@ const CALLS: Record<string, Record<string, unknown[]>> = {
     'acquire tryAcquire get': ['a', OPTIONS],
     list: [OPTIONS],
   },
-  queues: { set: ['a', OPTIONS, OPTIONS], 'get pause resume delete': ['a', OPTIONS], list: [OPTIONS] },
+  queues: {
+    'set replace': ['a', OPTIONS, OPTIONS],
+    'get pause resume delete': ['a', OPTIONS],
+    list: [OPTIONS],
+  },
   jobs: {
     fencedBy: [FENCE, OPTIONS],
     'enqueue get find cancelByDeduplicationId cancel retry promote delete waitFor': ['a', 'a', OPTIONS],
@@ -40,13 +44,13 @@ const CALLS: Record<string, Record<string, unknown[]>> = {
     worker: ['a', work, OPTIONS],
   },
   schedules: {
-    set: ['a', OPTIONS, OPTIONS],
+    'set replace': ['a', OPTIONS, OPTIONS],
     'get delete pause resume trigger runs': ['a', OPTIONS],
     list: [OPTIONS],
   },
   webhooks: {
     send: [EVENT, OPTIONS],
-    'set test replay': ['a', OPTIONS, OPTIONS],
+    'set replace test replay': ['a', OPTIONS, OPTIONS],
     'get delete pause resume attempts tenantAttempts createPortalLink': ['a', OPTIONS],
     list: [OPTIONS],
     revokePortalLinks: ['a', 'a', OPTIONS],

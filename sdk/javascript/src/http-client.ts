@@ -1,7 +1,7 @@
 import type { FetchResponse, MaybeOptionalInit, ParseAs } from 'openapi-fetch'
 import type { Paths } from './generated/paths.ts'
 
-export type Method = 'get' | 'put' | 'post' | 'delete'
+export type Method = 'get' | 'put' | 'patch' | 'post' | 'delete'
 /** The paths of the HTTP API that support a method. */
 export type PathWith<Verb extends Method> = {
   [Path in keyof Paths]: Paths[Path] extends { readonly [Name in Verb]: object } ? Path : never
@@ -53,6 +53,7 @@ type Call<Verb extends Method> = <Path extends PathWith<Verb>, As extends ParseA
 export interface HttpClient {
   readonly GET: Call<'get'>
   readonly PUT: Call<'put'>
+  readonly PATCH: Call<'patch'>
   readonly POST: Call<'post'>
   readonly DELETE: Call<'delete'>
 }

@@ -14,7 +14,7 @@ import {
 
 /** The options of the client, and those of the module. */
 export interface MillraceModuleOptions extends MillraceOptions {
-  /** The queues to create at startup, each with the settings for `queues.set`. They replace earlier settings. */
+  /** The queues to create at startup, each with the settings for `queues.set`. Other settings are kept. */
   readonly queues?: Readonly<Record<string, Parameters<Millrace['queues']['set']>[1]>> | undefined
   /** How long a shutdown waits for running jobs before it returns them to their queues. Default: 30 s. */
   readonly stopTimeoutMs?: number | undefined

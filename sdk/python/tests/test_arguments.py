@@ -41,3 +41,21 @@ def test_explains_an_argument_of_the_wrong_type(call: Callable[[Any], object], m
 def test_rejects_an_unknown_option(call: Callable[[Any], object]) -> None:
     with Millrace("http://a") as client, pytest.raises(TypeError, match="typo"):
         call(client)
+
+
+@pytest.mark.parametrize("missing", [None, ""])
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda client, missing: client.webhooks.list(tenant=missing),
+        lambda client, missing: client.webhooks.replay("a", status="failed", topic=missing),
+        lambda client, missing: client.webhooks.revoke_portal_links("acme", missing),
+        lambda client, missing: client.counters.list("a", prefix=missing),
+        lambda client, missing: client.schedules.runs(missing),
+        lambda client, missing: client.jobs.list("a", search=missing),
+        lambda client, missing: client.jobs.delete_many("a", search=missing),
+    ],
+)
+def test_rejects_a_filter_without_a_value(call: Callable[[Any, object], object], missing: object) -> None:
+    with pytest.raises(InvalidRequestError, match=r"pass a value|not a valid name"):
+        call(Millrace("http://a"), missing)

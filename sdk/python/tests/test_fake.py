@@ -122,3 +122,12 @@ def test_a_handler_knows_its_last_attempt(fake: FakeBroker) -> None:
     for is_last in (False, True):
         with pytest.raises(KeyError, match=f"{is_last}, {is_last}"):
             fake.run_jobs("mail", handler)
+
+
+def test_set_keeps_the_settings_that_it_does_not_name() -> None:
+    with FakeBroker():
+        queues = Millrace().queues
+        queues.set("mail", concurrency=2, timeout_ms=9, retry={"attempts": 5, "stalls": 0})
+        changed = queues.set("mail", retry={"jitter": 0}, unset=["timeout_ms", "retry.stalls"])
+        assert changed.settings == {"concurrency": 2, "retry": {"attempts": 5, "jitter": 0}}
+        assert queues.replace("mail").settings == {}

@@ -45,12 +45,14 @@ SCHEMA_NAMES = {
     models.Webhook: "Webhook",
     models.WebhookAttempt: "WebhookAttempt",
     models.WebhookTest: "WebhookTestResult",
-    settings.LimitSettings: "LimitDefinition",
+    settings.LimitChanges: "LimitChanges",
+    settings.QueueChanges: "QueueChanges",
+    settings.ScheduleChanges: "ScheduleChanges",
+    settings.WebhookChanges: "WebhookChanges",
     settings.PortalLinkSettings: "NewPortalLink",
     settings.QueueSettings: "QueueSettings",
     settings.ReplaySelection: "WebhookReplay",
     settings.ScheduleSettings: "NewSchedule",
-    settings.WebhookSettings: "NewWebhook",
 }
 # A definition accepts and ignores these, so that a client can send a response back.
 READ_ONLY_FIELDS = {"id", "name", "state", "secrets", "counts", "status", "owner", "blocked_reason"}
@@ -138,9 +140,11 @@ async def test_call_matches_its_operation(
     client: AsyncMillrace, broker: FakeBroker, service: str, name: str
 ) -> None:
     method = getattr(getattr(client, service), name)
-    arguments = dict(REQUIRED_SETTINGS.get(service, {})) if name == "set" else {}
+    arguments = dict(REQUIRED_SETTINGS.get(service, {})) if name in ("set", "replace") else {}
     samples: dict[Any, object] = {
         Literal["domain", "key"]: "key",
+        Sequence[Literal["burst", "expires_in"]]: ["burst"],
+        datetime: datetime(2026, 1, 1),
         int: 1,
         int | None: 1,
         settings.Key: 17,

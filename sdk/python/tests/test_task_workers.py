@@ -177,12 +177,12 @@ async def test_a_worker_saves_only_changed_schedules(client: AsyncMillrace, brok
     task.schedule("clean", timedelta(days=30), {"days": 7})
     job = {"name": task.name, "payload": {"days": 7}, "retry": {"delay_ms": 2000}, "timeout_ms": 60_000}
     saved = {"pattern": "@every 2592000s", "target": {"queue": "default", "priority": 0, **job}}
-    broker.always["putSchedule"] = saved
+    broker.always["patchSchedule"] = saved
     for _ in range(2):
         async with client.task_worker():
             await asyncio.sleep(1)
-        broker.always["getSchedule"] = saved
-    assert [each.body for each in broker.received["putSchedule"]] == [saved]
+        broker.always["getSchedule"] = {**saved, "zone": "Asia/Tokyo"}  # An operator has added a setting.
+    assert [each.body for each in broker.received["patchSchedule"]] == [saved]
 
 
 @pytest.mark.parametrize("is_async_hook", [False, True])

@@ -166,16 +166,16 @@ async def test_a_queue_that_was_created_meanwhile_keeps_its_settings(
 ) -> None:
     missing = problem(404, "queue-not-found")
     broker.once["enqueueJob"] = [missing, {"id": "a"}]
-    broker.always |= {"getQueue": missing, "putQueue": problem(412, "precondition-failed")}
+    broker.always |= {"getQueue": missing, "patchQueue": {"name": "default", "timeout_ms": 9}}
     assert (await client.task(name="run")(lambda: None).enqueue_async()).id == "a"
-    assert broker.received["putQueue"][0].request.headers["if-none-match"] == "*"
+    assert [each.body for each in broker.received["patchQueue"]] == [{}]
 
 
 async def test_a_worker_creates_its_queue_after_an_outage_and_never_changes_it(
     client: AsyncMillrace, broker: FakeBroker
 ) -> None:
     client.task(queue="mail", timeout=5)(asyncio.sleep)
-    broker.always |= {"getQueue": problem(503, "unavailable"), "putQueue": {"name": "mail"}}
+    broker.always |= {"getQueue": problem(503, "unavailable"), "patchQueue": {"name": "mail"}}
     async with client.task_worker("mail"):
         await asyncio.sleep(60)
         broker.always["getQueue"] = problem(404, "queue-not-found")
@@ -183,7 +183,7 @@ async def test_a_worker_creates_its_queue_after_an_outage_and_never_changes_it(
     broker.always["getQueue"] = {"name": "mail", "timeout_ms": 9}
     async with client.task_worker("mail"):
         await asyncio.sleep(1)
-    assert [each.body for each in broker.received["putQueue"]] == [{}]
+    assert [each.body for each in broker.received["patchQueue"]] == [{}]
 
 
 def test_mistakes_fail_before_any_request(client: AsyncMillrace) -> None:

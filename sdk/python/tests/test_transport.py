@@ -57,7 +57,7 @@ async def test_a_burst_of_checks_ends_after_1_s_in_an_outage(
 
 
 async def test_an_exceeded_cap_is_not_retried(client: AsyncMillrace, broker: FakeBroker) -> None:
-    broker.once["putQueue"] = [problem(503, "idempotency-key-too-many")]
+    broker.once["patchQueue"] = [problem(503, "idempotency-key-too-many")]
     with pytest.raises(QuotaExceededError) as caught:
         await client.queues.set("mail")
     assert pickle.loads(pickle.dumps(caught.value)).type == "idempotency-key-too-many"

@@ -187,6 +187,15 @@ const ALGORITHMS_BY_FIELD: Readonly<Record<string, readonly string[]>> = {
   window: BASE_ALGORITHMS.filter((algorithm) => algorithm !== 'concurrency'),
 }
 
+/** Returns the fields that a definition cannot have with its algorithm and its kind of window. */
+export function inapplicableLimitFields(definition: Partial<LimitDefinition>): readonly string[] {
+  const algorithm = algorithmOf(definition)
+  const fields = Object.keys(ALGORITHMS_BY_FIELD).filter(
+    (field) => !ALGORITHMS_BY_FIELD[field]!.includes(algorithm),
+  )
+  return CALENDAR_UNITS.includes(definition.window as CalendarUnit) ? fields : [...fields, 'zone']
+}
+
 /** Returns the duration of a limit's window in ms, or null if it has a calendar window or no window. */
 export function windowMsOf({ window }: LimitDefinition): number | null {
   return parseLimitDurationMs(window)

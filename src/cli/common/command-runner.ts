@@ -1,7 +1,7 @@
 import { Command, Option } from 'commander'
 import { keepProcessAlive } from '../../base/environment.ts'
 import { messageOf } from '../../base/errors.ts'
-import { CliError, EXIT_OK } from './cli-error.ts'
+import { CliError, EXIT_OK, usageError } from './cli-error.ts'
 import type { CommandContext, HttpContext } from './command-context.ts'
 import { type CliSession, type GlobalOptions, printError, withSession } from './connection/cli-session.ts'
 import type { Io } from './io/io.ts'
@@ -9,6 +9,10 @@ import { Output } from './io/output.ts'
 import { SECRET_PRINTING_COMMANDS } from './io/private-output.ts'
 
 const HELP_WIDTH_MAX = 100
+/** The options and optional arguments that narrow what a command applies to. */
+const FILTER_OPTION =
+  /^--(prefix|tenant|search|id|message|error-fingerprint|event-type|state|topic|group|user|owner|text)$/
+const FILTER_ARGUMENT = /^(name|id|schedule|queue|topic|group|namespace|user)s?$/
 
 /** Returns the column at which help text wraps: the terminal width, but at most 100. */
 export function helpWidth({ columns }: Io): number {
@@ -88,11 +92,29 @@ export class CliCommand extends Command {
       const args = [...this.processedArgs, this.opts()] as Args
       const { json = false } = this.optsWithGlobals<GlobalOptions>()
       return this.#runner.run(json, (context) => {
+        this.#rejectEmptyFilters()
         if (SECRET_PRINTING_COMMANDS.includes(`${this.parent?.name()} ${this.name()}`))
           restrictOutput(context.io)
         return action(context, ...args)
       })
     })
+  }
+
+  /** An unset shell variable must not widen a command to everything. The prefix of a link is no filter. */
+  #rejectEmptyFilters(): void {
+    const isEmpty = (value: unknown) => [value].flat().includes('')
+    const option = this.options.find(
+      (one) =>
+        FILTER_OPTION.test(one.long ?? '') &&
+        this.getOptionValueSource(one.attributeName()) === 'cli' &&
+        isEmpty(this.getOptionValue(one.attributeName())) &&
+        !(one.long === '--prefix' && this.parent?.name() === 'link'),
+    )
+    const argument = this.registeredArguments.find(
+      (one, index) => !one.required && FILTER_ARGUMENT.test(one.name()) && this.args[index] === '',
+    )
+    const name = option?.long ?? argument?.name()
+    if (name !== undefined) throw usageError(`${name} is empty: pass a value, or omit it`)
   }
 
   /** Sets an action that runs with a Kafka connection to the cluster. */

@@ -25,6 +25,7 @@ import { describeBlockedWebhook, printSigningSecret } from './webhook-api.ts'
 interface SetOptions extends DefinitionOptions {
   readonly topic?: readonly string[]
   readonly tenant?: string
+  readonly allTenants?: boolean
   readonly eventType?: readonly string[]
   readonly match?: readonly (readonly [string, string])[]
   readonly mode?: NewWebhook['mode']
@@ -86,6 +87,7 @@ function buildDefinition(url: string | undefined, options: SetOptions): RequestI
     url,
     topics: options.topic,
     tenant: options.tenant,
+    all_tenants: options.allTenants,
     event_types: options.eventType,
     filter:
       match && matchesByHeader.map(([header, pairs]) => ({ header, in: pairs.map(([, value]) => value) })),
@@ -121,6 +123,8 @@ export function defineWebhookSetCommand(command: CliCommand): void {
       '--tenant <name>',
       'tenant that owns the webhook, which then gets only records with this tenant header',
     )
+    .option('--all-tenants', 'also deliver the records of all tenants to a webhook without --tenant')
+    .option('--no-all-tenants', 'deliver only records without a tenant header (default for a new webhook)')
     .option(
       '--event-type <type>',
       'deliver only records of this event type to the webhook, such as order.paid or order.*; repeatable',

@@ -16,6 +16,13 @@ afterAll(async () => {
 
 const cli = (args: string) => runCli(fixture.broker.port, `webhook ${args} --http ${fixture.broker.httpUrl}`)
 
+it.each(['list --prefix=', 'list --tenant=', 'set a --event-type='])(
+  'rejects the empty filter of %s',
+  async (args) => {
+    expect(await cli(args)).toMatchObject({ exitCode: 2, notes: [expect.stringContaining('is empty')] })
+  },
+)
+
 it("lists one tenant's webhooks and attempts, and prints the request of an attempt", async () => {
   for (const tenant of ['acme', 'globex']) {
     await cli(

@@ -13,7 +13,19 @@ export const isOffline = signal(false)
  */
 export const unauthorizedCount = signal(0)
 
-const OPTIONS = { headers: { 'millrace-console': '1' }, fetch: send }
+const OPTIONS = { headers: { 'millrace-console': '1' }, fetch: send, querySerializer }
+
+/** Omits the filters that the user has left empty, which the HTTP API would reject. */
+function querySerializer(query: object): string {
+  const isSet = ([name, value]: [string, unknown]) =>
+    value !== undefined &&
+    value !== null &&
+    !(value === '' && ['prefix', 'search', 'schedule', 'user'].includes(name))
+  return Object.entries(query)
+    .filter(isSet)
+    .map(([name, value]) => `${name}=${encodeURIComponent(value)}`)
+    .join('&')
+}
 
 /** The typed client of the broker that served this page. */
 export const api = createClient(API_URL, OPTIONS)

@@ -29,6 +29,7 @@ import {
 } from './problem.ts'
 import {
   coerceParameters,
+  emptyFilterError,
   fastifySchemaOf,
   formatValidationError,
   hasEmptyBody,
@@ -134,7 +135,10 @@ export async function createFastifyRouter(options: FastifyRouterOptions): Promis
         request.params = coerceParameters(request.params, route.parameters)
         request.query = coerceParameters(request.query, route.query)
         if (route.isBodyOptional === true || route.body === undefined) request.body ??= {}
-        const error = request.body === undefined ? BODY_REQUIRED : ignoredInputError(route, request.headers)
+        const error =
+          request.body === undefined
+            ? BODY_REQUIRED
+            : (ignoredInputError(route, request.headers) ?? emptyFilterError(route, request.query))
         done(error === null ? undefined : httpProblemError('bad-request', error))
       },
       handler: (request, reply) => handle(route, request, reply, options),

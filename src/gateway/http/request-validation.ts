@@ -51,6 +51,24 @@ export function coerceParameters(
   return Object.fromEntries(names.map((name) => [name, coerceValue(values[name], schemas[name]?.['type'])]))
 }
 
+/** The query parameters that would select everything if they were empty. */
+const LIST_FILTERS = ['prefix', 'search', 'schedule', 'user']
+
+/**
+ * Returns an error message if a filter in a query string is empty, as from an unset shell variable. A request with a
+ * `cursor` is exempt: the CLI of the first release sends both with every list, and works with all later brokers.
+ */
+export function emptyFilterError(
+  { method }: HttpRoute,
+  query: Readonly<Record<string, unknown>>,
+): string | null {
+  if (method !== 'GET' || query['cursor'] !== undefined) return null
+  const name = LIST_FILTERS.find((filter) => query[filter] === '')
+  return name === undefined
+    ? null
+    : `the query parameter ${name} is empty: pass a value, or omit it to select all`
+}
+
 function coerceValue(value: unknown, type: unknown): unknown {
   const text = String(Array.isArray(value) ? value.at(-1) : value)
   if ((type === 'integer' || type === 'number') && /^-?\d+(?:\.\d+)?(?:e[+-]?\d+)?$/i.test(text))

@@ -8,6 +8,8 @@ import { publicNames } from './public-names.ts'
  * the changelog, or one that breaks no client. See docs/reference/compatibility.md.
  */
 const ACCEPTED: Readonly<Record<string, string>> = {
+  'PUT /v1/webhooks/{id} body.filter has a stricter minItems': 'an empty filter selected all records',
+  'POST /v1/webhooks body.webhooks[].filter has a stricter minItems': 'as above',
   'config broker features.auto.activation': 'still accepted, but only an operator finalizes an upgrade',
   'config broker features.auto.activation.delay.ms': 'as above',
   'cli cluster features --no-hold': 'it turned on automatic finalization, which closed the rollback unasked',

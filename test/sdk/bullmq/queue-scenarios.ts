@@ -41,7 +41,7 @@ function retention(state: 'completed' | 'failed'): Scenario {
       }
     },
     async millrace({ name, queues, jobs, add, work, end, counts }) {
-      await queues.set(name, { ...ONCE, [setting]: 0 })
+      await queues.replace(name, { ...ONCE, [setting]: 0 })
       const added = [await add('good'), await add('bad')]
       work(({ payload }) => failIf(payload), { concurrency: 200 })
       const idle = () =>
@@ -49,7 +49,7 @@ function retention(state: 'completed' | 'failed'): Scenario {
       await idle()
       const outcomes = await Promise.all(added.map(end))
       const kept = [(await counts())[state], (await counts())[other]]
-      await queues.set(name, ONCE)
+      await queues.replace(name, ONCE)
       await Promise.all(range(MANY).map(() => jobs.enqueue(name, payload)))
       await idle()
       return {

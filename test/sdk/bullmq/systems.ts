@@ -61,7 +61,7 @@ export async function openMillrace(broker: HttpBroker, name: string, defaults: S
   const client = new Millrace(broker.url)
   const { queues, jobs, schedules } = client
   cleanup(() => client.close())
-  const set = (settings: Settings) => queues.set(name, { ...defaults, ...settings })
+  const set = (settings: Settings) => queues.replace(name, { ...defaults, ...settings })
   await set({})
   return {
     broker,

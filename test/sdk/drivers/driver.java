@@ -153,15 +153,14 @@ final class Driver {
       case "jobs.result" -> client.jobs().waitFor(queue, text("job"), Duration.ofHours(1)).result();
       case "jobs.cancel" -> client.jobs().cancel(queue, text("job"));
       case "jobs.find" ->
-          client
-              .jobs()
-              .find(queue, text("deduplication_id"), optional("name").orElse(null))
+          optional("name")
+              .map(jobName -> client.jobs().find(queue, text("deduplication_id"), jobName))
+              .orElseGet(() -> client.jobs().find(queue, text("deduplication_id")))
               .orElse(null);
       case "jobs.cancel_by_deduplication_id" ->
-          client
-              .jobs()
-              .cancelByDeduplicationId(
-                  queue, text("deduplication_id"), optional("name").orElse(null));
+          request.has("name")
+              ? client.jobs().cancelByDeduplicationId(queue, text("deduplication_id"), name)
+              : client.jobs().cancelByDeduplicationId(queue, text("deduplication_id"));
       case "jobs.retry" -> client.jobs().retry(queue, text("job"));
       case "jobs.promote" -> client.jobs().promote(queue, text("job"));
       case "jobs.delete" -> run(() -> client.jobs().delete(queue, text("job")));
@@ -185,7 +184,9 @@ final class Driver {
       case "webhooks.list" ->
           optional("tenant").map(client.webhooks()::list).orElseGet(client.webhooks()::list);
       case "webhooks.tenant_attempts" ->
-          client.webhooks().tenantAttempts(text("tenant"), text("state"));
+          request.has("state")
+              ? client.webhooks().tenantAttempts(text("tenant"), text("state"))
+              : client.webhooks().tenantAttempts(text("tenant"));
       case "webhooks.create_portal_link" ->
           client.webhooks().createPortalLink(text("tenant"), portalLinkOptions());
       case "webhooks.revoke_portal_links" ->
@@ -333,7 +334,9 @@ final class Driver {
   }
 
   private JobFilter jobFilter() {
-    var filter = JobFilter.all().name(name).search(text("search"));
+    var filter = JobFilter.all();
+    filter = optional("name").map(filter::name).orElse(filter);
+    filter = optional("search").map(filter::search).orElse(filter);
     return optional("state")
         .map(state -> JobState.valueOf(state.toUpperCase(Locale.ROOT)))
         .map(filter::state)

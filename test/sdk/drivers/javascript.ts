@@ -57,6 +57,11 @@ async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
   return list
 }
 
+/** Omits the fields that a request does not have, because the SDK rejects an undefined filter. */
+function given<Options extends object>(options: Options): Options {
+  return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)) as Options
+}
+
 async function runWork(id: number, details: object, signal: AbortSignal, hangs = false): Promise<unknown> {
   const work = finishers.length
   let isFinished = false
@@ -134,7 +139,7 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
   'limits.set': ({ limits }, { name, limit, window_ms, match }) =>
     limits.set(name, {
       limit,
-      match,
+      ...given({ match }),
       ...(window_ms ? { window: `${window_ms}ms` } : { algorithm: 'concurrency', lease: '1h' }),
     }),
   'limits.partition_by': ({ limits }, { unit }) => limits.partitionBy(unit),
@@ -226,10 +231,11 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
       ),
     ),
   'jobs.get': ({ jobs }, { queue, job }) => jobs.get(queue, job),
-  'jobs.list': ({ jobs }, { queue, state, name, search }) => all(jobs.list(queue, { state, name, search })),
-  'jobs.find': ({ jobs }, { queue, deduplication_id: id, name }) => jobs.find(queue, id, { name }),
+  'jobs.list': ({ jobs }, { queue, state, name, search }) =>
+    all(jobs.list(queue, given({ state, name, search }))),
+  'jobs.find': ({ jobs }, { queue, deduplication_id: id, name }) => jobs.find(queue, id, given({ name })),
   'jobs.cancel_by_deduplication_id': ({ jobs }, { queue, deduplication_id: id, name }) =>
-    jobs.cancelByDeduplicationId(queue, id, { name }),
+    jobs.cancelByDeduplicationId(queue, id, given({ name })),
   'jobs.wait_for': ({ jobs }, { queue, job }) => jobs.waitFor(queue, job),
   'jobs.result': async ({ jobs }, { queue, job }) => (await jobs.waitFor(queue, job)).result,
   'jobs.cancel': ({ jobs }, { queue, job }) => jobs.cancel(queue, job),
@@ -273,15 +279,15 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
       payload: integer === undefined ? payload : { ...(payload as object), integer: BigInt(integer) },
     }),
   'webhooks.set': ({ webhooks }, { name, url, topics, tenant, status_topic }) =>
-    webhooks.set(name, { url, topics, tenant, statusTopic: status_topic }),
+    webhooks.set(name, given({ url, topics, tenant, statusTopic: status_topic })),
   'webhooks.get': ({ webhooks }, { name }) => webhooks.get(name),
-  'webhooks.list': ({ webhooks }, { tenant }) => all(webhooks.list({ tenant })),
+  'webhooks.list': ({ webhooks }, { tenant }) => all(webhooks.list(given({ tenant }))),
   'webhooks.tenant_attempts': ({ webhooks }, { tenant, state }) =>
-    all(webhooks.tenantAttempts(tenant, { state: state as 'failed' })),
+    all(webhooks.tenantAttempts(tenant, given({ state: state as 'failed' }))),
   'webhooks.create_portal_link': ({ webhooks }, { tenant, topics, event_types, ttl_ms, endpoint_settings }) =>
-    webhooks.createPortalLink(tenant, fromWire({ topics, event_types, ttl_ms, endpoint_settings })),
+    webhooks.createPortalLink(tenant, fromWire(given({ topics, event_types, ttl_ms, endpoint_settings }))),
   'webhooks.revoke_portal_links': ({ webhooks }, { tenant, link }) =>
-    webhooks.revokePortalLinks(tenant, link),
+    link === undefined ? webhooks.revokePortalLinks(tenant) : webhooks.revokePortalLinks(tenant, link),
   'webhooks.delete': ({ webhooks }, { name }) => webhooks.delete(name),
   'webhooks.pause': ({ webhooks }, { name }) => webhooks.pause(name),
   'webhooks.resume': ({ webhooks }, { name }) => webhooks.resume(name),

@@ -222,8 +222,8 @@ def sdk_arguments(op: str, fields: Json) -> Json:
             arguments["payload"]["integer"] = int(arguments.pop("integer"))
         case "webhooks.create_portal_link":
             return fields
-        case "webhooks.revoke_portal_links":
-            arguments["id"] = arguments.pop("link", None)
+        case "webhooks.revoke_portal_links" if "link" in arguments:
+            arguments["id"] = arguments.pop("link")
         case "webhooks.replay":
             arguments["since"] = "1970-01-01T00:00:00Z"
     return arguments

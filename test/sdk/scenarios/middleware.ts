@@ -102,9 +102,9 @@ export const MIDDLEWARE_SCENARIOS: Scenarios = {
     expect(await statusOf()).toBe(503)
   },
 
-  async 'reports an unknown limit'({ client, name }) {
+  async 'does not fail open for an unknown limit'({ client, name }) {
     const { server, statusOf } = await serve(client, { limit: name })
-    expect(await statusOf()).toBe(200)
+    expect(await statusOf()).toBe(503)
     expect(await server.next('error')).toMatchObject({ kind: 'NotFound' })
   },
 
@@ -125,6 +125,10 @@ export const MIDDLEWARE_SCENARIOS: Scenarios = {
     proxy.fault = { status: 400 }
     expect(await statusOf()).toBe(503)
     expect(await server.next('error')).toMatchObject({ kind: 'InvalidRequest' })
+    for (const status of [401, 403, 404]) {
+      proxy.fault = { status }
+      expect(await statusOf()).toBe(503)
+    }
   },
 
   async 'does not fail open because of one stale connection'({ connectViaProxy, name }) {

@@ -194,6 +194,16 @@ export const SERVICE_SCENARIOS: Scenarios = {
     await expectError(client.call('queues.get', { name }), 'QueueNotFound')
   },
 
+  async 'keeps the settings of a queue that it does not name'({ client, broker, name }) {
+    await client.call('queues.set', { name, attempts: 5, concurrency: 2 })
+    await client.call('queues.set', { name })
+    await client.call('queues.set', { name, stalls: 0 })
+    expect(await broker.send(`GET /v1/queues/${name}`)).toMatchObject({
+      concurrency: 2,
+      retry: { attempts: 5, stalls: 0 },
+    })
+  },
+
   async 'enqueues a job for a time'({ client, name }) {
     await client.call('queues.set', { name })
     const inHours = (hours: number) => new Date(Date.now() + hours * HOUR_MS).toISOString()
@@ -262,10 +272,15 @@ export const SERVICE_SCENARIOS: Scenarios = {
   async 'selects no job for a missing filter or a null condition'({ client, name: queue }) {
     await client.call('queues.set', { name: queue })
     const job = await client.enqueue(queue)
-    for (const filter of [undefined, { name: null }, { id: null }, { state: 'waiting', name: null }])
+    for (const filter of [
+      undefined,
+      { name: null },
+      { id: null },
+      { id: '' },
+      { state: 'waiting', name: null },
+    ])
       for (const action of ['retry', 'cancel', 'promote', 'delete'])
         await expectError(client.call(`jobs.${action}_many`, { queue, filter }), 'InvalidRequest')
-    expect(await client.call('jobs.delete_many', { queue, filter: { id: '' } })).toMatchObject({ changed: 0 })
     expect(await client.call('jobs.get', job)).toMatchObject({ state: 'waiting' })
   },
 

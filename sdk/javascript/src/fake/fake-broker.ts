@@ -28,6 +28,8 @@ export interface Recorded {
   readonly increments: { namespace: string; name: string; by: CounterValue }[]
 }
 
+type Settings = Record<string, unknown>
+
 const DENIED_SECONDS = 60
 
 /** Responds to the requests of a fake client from memory. */
@@ -39,6 +41,7 @@ export class FakeBroker {
   /** By job ID. They are not in `recorded`, so that a test can compare that with constants. */
   readonly enqueueTimes = new Map<string, string>()
   readonly #byKey = new Map<string, { body: unknown; response: object }>()
+  readonly #definitions = new Map<string, Settings>()
   #lastId = 0
 
   async respond({
@@ -97,18 +100,35 @@ export class FakeBroker {
       case 'delete /v1/locks/{name}':
         return { name, token: ++this.#lastId }
       case 'put /v1/queues/{queue}':
-        this.retries.set(queue, fromWire<QueueSettings>(body).retry)
-        return { name, ...(body as object) }
+      case 'patch /v1/queues/{queue}': {
+        const settings = this.#save(operation, name, body)
+        this.retries.set(queue, fromWire<QueueSettings>(settings).retry)
+        return { name, ...settings }
+      }
       case 'put /v1/limits/{name}':
-        return { name, ...(body as object) }
+      case 'patch /v1/limits/{name}':
+        return { name, ...this.#save(operation, name, body) }
       case 'put /v1/schedules/{id}':
+      case 'patch /v1/schedules/{id}':
       case 'put /v1/webhooks/{id}':
-        return { id, ...(body as object) }
+      case 'patch /v1/webhooks/{id}':
+        return { id, ...this.#save(operation, id!, body) }
       default:
         throw new MillraceError(
           `the fake client does not support ${operation}: mock this method, or use a broker`,
         )
     }
+  }
+
+  /** Saves a definition, and returns all of its settings. */
+  #save(operation: string, name: string, body: unknown): Settings {
+    const [method, template] = operation.split(' ')
+    const key = `${template} ${name}`
+    const { unset = [], ...changes } = body as Settings & { unset?: string[] }
+    const settings = merged((method === 'patch' && this.#definitions.get(key)) || {}, changes, unset)
+    validateRequest(`put ${template}` as keyof Operations, { body: settings })
+    this.#definitions.set(key, settings)
+    return settings
   }
 
   #enqueue(queue: string, batch: readonly unknown[]): object[] {
@@ -172,6 +192,25 @@ export class FakeBroker {
       headers: denial ? { 'Retry-After': String(DENIED_SECONDS) } : {},
     }
   }
+}
+
+/** Merges like a broker, except that it keeps the settings that a change contradicts. */
+function merged(stored: Settings, changes: Settings, unset: readonly string[], parent = ''): Settings {
+  const kept = Object.entries(stored).filter(([name]) => !unset.includes(parent + name))
+  const settings = { ...Object.fromEntries(kept), ...changes }
+  for (const [name, value] of kept)
+    if (
+      /^(retry|(group_)?rate_limit|misfire|target|breaker|tls)$/.test(name) &&
+      value &&
+      changes[name] !== null
+    )
+      settings[name] = merged(
+        value as Settings,
+        { ...(changes[name] as Settings) },
+        unset,
+        `${parent}${name}.`,
+      )
+  return settings
 }
 
 function decode(content: Content = null): unknown {

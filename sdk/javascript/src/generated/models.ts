@@ -205,8 +205,10 @@ export type Webhook = {
   "description"?: string
   /** Where to start in a topic that is new to this webhook: `latest` delivers only new records, and `earliest` also delivers existing ones. Default: `latest`. */
   "startsAt"?: "latest" | "earliest"
-  /** The customer that the webhook belongs to. It then delivers only records whose `tenant` header has this value, reaches only public addresses, and appears in the portal of that tenant. You cannot change it later. Default: none, and the webhook gets the records of all tenants. */
+  /** The customer that the webhook belongs to. It then delivers only records whose `tenant` header has this value, reaches only public addresses, and appears in the portal of that tenant. You cannot change it later. Default: none. */
   "tenant"?: string
+  /** If true, a webhook without a `tenant` also gets the records that have a `tenant` header. A `filter` condition on that header selects some of them instead. Default: false. A webhook that is older than this field omits it, and gets all records until you set it. */
+  "allTenants"?: boolean
   /** The webhook delivers only these event types, such as `invoice.paid` or `invoice.*`. The type comes from the `event-type` or `ce_type` record header, or else from the `type` field of the JSON value. Default: all records. */
   "eventTypes"?: (string)[]
   /** The webhook delivers only records that match all of these conditions. Default: all records. */
@@ -415,6 +417,253 @@ export type WebhookPage = {
   "webhooks": (Webhook)[]
   /** Pass this value as `cursor` to get the next page. Null on the last page. */
   "next": string | null
+}
+
+/** The settings to change. All others keep their values. */
+export type LimitChanges = {
+  /** The rate limit name. Must equal the name in the path. */
+  "name"?: string
+  /** The rate-limiting algorithm. `leaky_bucket` is another name for `gcra`, and `sliding_window` for `sliding_counter`. Default: `token_bucket`. */
+  "algorithm"?: "token_bucket" | "gcra" | "fixed_window" | "sliding_log" | "sliding_counter" | "concurrency" | "leaky_bucket" | "sliding_window"
+  /** The units (such as requests) that the rate limit allows per window or, with the `concurrency` algorithm, at the same time. From 1 to 1,000,000,000, except in a limit that was imported from Envoy. */
+  "limit"?: number
+  /** The rate limit window: a duration such as `10s` or `1m`. The `fixed_window` algorithm also accepts a calendar `day`, `week`, `month` or `year`. */
+  "window"?: string
+  /** The IANA time zone of a rate limit's calendar window, such as `day`. Default: `UTC`. */
+  "zone"?: string
+  /** The maximum burst that the rate limit allows. Default: the value of `limit` for the `token_bucket` algorithm, 1 for `leaky_bucket` and `gcra`. */
+  "burst"?: number
+  /** The number of sub-windows in a `sliding_window` or `sliding_counter` rate limit. Default: 60. */
+  "parts"?: number
+  /** How a sliding-window rate limit counts its oldest sub-window: proportionally (`interpolate`) or in full (`conservative`). Default: `interpolate`. */
+  "rounding"?: "interpolate" | "conservative"
+  /** For a rate limit with the `concurrency` algorithm: the duration after which an unreleased slot is freed. */
+  "lease"?: string
+  /** The request attributes that a check must have in its `descriptor` field for this rate limit to apply. `*` is a wildcard, and each distinct value has its own quota. */
+  "match"?: {
+    [name: string]: string
+  }
+  /** Other rate limits to skip when this one matches the request attributes (`descriptor`) of a check. */
+  "replaces"?: (string)[]
+  /** Maps each priority name to the fraction of the rate limit that checks with that `priority` may use. */
+  "shares"?: {
+    [name: string]: number
+  }
+  /** If true, the rate limit allows every check and only counts those it would have rejected. */
+  "shadow"?: boolean
+  /** A topic that receives one record per second for each key that was rejected or nearly out of quota under this rate limit. */
+  "events"?: string
+  /** The result of a check when the rate limiter is unavailable. Default: `allow`. */
+  "onError"?: "allow" | "deny"
+  /** The rate limit's consistency mode in a cluster. `strict` sends every check to the leader; `leased` and `eventual` let other brokers decide locally. Default: `strict`. */
+  "mode"?: "strict" | "leased" | "eventual"
+  /** How often brokers report rate limit usage to the leader in `leased` or `eventual` mode. Default: `100ms`, or a tenth of the refill time if that is shorter. */
+  "sync"?: string
+  "envoy"?: EnvoyDescriptor
+  /** The maximum number of keys, such as user IDs, whose usage the rate limit tracks. Default: 100,000. */
+  "keys"?: number
+  /** The settings that return to their defaults, by name or by a path such as `retry.attempts`. */
+  "unset"?: (string)[]
+}
+
+/** A rate limit. */
+export type Limit = {
+  /** The rate limit name. Must equal the name in the path. */
+  "name": string
+  /** The rate-limiting algorithm. `leaky_bucket` is another name for `gcra`, and `sliding_window` for `sliding_counter`. Default: `token_bucket`. */
+  "algorithm"?: "token_bucket" | "gcra" | "fixed_window" | "sliding_log" | "sliding_counter" | "concurrency" | "leaky_bucket" | "sliding_window"
+  /** The units (such as requests) that the rate limit allows per window or, with the `concurrency` algorithm, at the same time. From 1 to 1,000,000,000, except in a limit that was imported from Envoy. */
+  "limit": number
+  /** The rate limit window: a duration such as `10s` or `1m`. The `fixed_window` algorithm also accepts a calendar `day`, `week`, `month` or `year`. */
+  "window"?: string
+  /** The IANA time zone of a rate limit's calendar window, such as `day`. Default: `UTC`. */
+  "zone"?: string
+  /** The maximum burst that the rate limit allows. Default: the value of `limit` for the `token_bucket` algorithm, 1 for `leaky_bucket` and `gcra`. */
+  "burst"?: number
+  /** The number of sub-windows in a `sliding_window` or `sliding_counter` rate limit. Default: 60. */
+  "parts"?: number
+  /** How a sliding-window rate limit counts its oldest sub-window: proportionally (`interpolate`) or in full (`conservative`). Default: `interpolate`. */
+  "rounding"?: "interpolate" | "conservative"
+  /** For a rate limit with the `concurrency` algorithm: the duration after which an unreleased slot is freed. */
+  "lease"?: string
+  /** The request attributes that a check must have in its `descriptor` field for this rate limit to apply. `*` is a wildcard, and each distinct value has its own quota. */
+  "match"?: {
+    [name: string]: string
+  }
+  /** Other rate limits to skip when this one matches the request attributes (`descriptor`) of a check. */
+  "replaces"?: (string)[]
+  /** Maps each priority name to the fraction of the rate limit that checks with that `priority` may use. */
+  "shares"?: {
+    [name: string]: number
+  }
+  /** If true, the rate limit allows every check and only counts those it would have rejected. */
+  "shadow"?: boolean
+  /** A topic that receives one record per second for each key that was rejected or nearly out of quota under this rate limit. */
+  "events"?: string
+  /** The result of a check when the rate limiter is unavailable. Default: `allow`. */
+  "onError"?: "allow" | "deny"
+  /** The rate limit's consistency mode in a cluster. `strict` sends every check to the leader; `leased` and `eventual` let other brokers decide locally. Default: `strict`. */
+  "mode"?: "strict" | "leased" | "eventual"
+  /** How often brokers report rate limit usage to the leader in `leased` or `eventual` mode. Default: `100ms`, or a tenth of the refill time if that is shorter. */
+  "sync"?: string
+  "envoy"?: EnvoyDescriptor
+  /** The maximum number of keys, such as user IDs, whose usage the rate limit tracks. Default: 100,000. */
+  "keys"?: number
+}
+
+/** The settings of an override to change. All others keep their values. */
+export type LimitOverrideChanges = {
+  /** The units that this key may use. It replaces the rate limit's `limit`. */
+  "limit": number
+  /** The maximum burst of this key. Default: the rate limit's burst, changed in proportion to `limit`. */
+  "burst"?: number
+  /** The duration after which the override is deleted, such as `7d`. Default: never. */
+  "expiresIn"?: string
+  /** The settings that return to their defaults. */
+  "unset"?: ("burst" | "expires_in")[]
+}
+
+/** The settings to change. All others keep their values. */
+export type QueueChanges = {
+  "retry"?: Retry
+  /** An attempt at a job fails after this many milliseconds, unless the job has its own timeout. Default: no timeout. */
+  "timeoutMs"?: number
+  /** The maximum number of running jobs, across all workers. */
+  "concurrency"?: number
+  "rateLimit"?: JobRateLimit
+  /** The maximum number of running jobs of each group, across all workers. */
+  "groupConcurrency"?: number
+  "groupRateLimit"?: JobRateLimit
+  /** The dead-letter topic for jobs that fail permanently. */
+  "deadLetter"?: string
+  /** How long to keep a completed or cancelled job, in milliseconds. Default: 7 days. */
+  "retentionMs"?: number
+  /** The maximum number of completed jobs to keep, and of cancelled jobs. Default: 10,000. */
+  "retentionJobs"?: number
+  /** How long to keep a failed job, in milliseconds. Default: until it is retried or deleted, or `retentionMs` if its worker has handled the failure. */
+  "failedRetentionMs"?: number
+  /** The maximum number of failed jobs to keep, and of handled failures. Default: no limit, or `retentionJobs` for handled failures. */
+  "failedRetentionJobs"?: number
+  /** How long a deduplication ID stays in use after its job was enqueued, even if the job has finished, in milliseconds. Default: 0. */
+  "deduplicationWindowMs"?: number
+  /** Ignored. Accepted so that you can send back a queue exactly as you read it. */
+  "name"?: string
+  /** Ignored. Accepted so that you can send back a queue exactly as you read it. */
+  "counts"?: {
+    [name: string]: unknown
+  }
+  /** Ignored. Accepted so that you can send back a queue exactly as you read it. */
+  "status"?: {
+    [name: string]: unknown
+  }
+  /** Ignored. Accepted so that you can send back a queue exactly as you read it. */
+  "owner"?: string
+  /** Ignored. Accepted so that you can send back a queue exactly as you read it. */
+  "blockedReason"?: string
+  /** The settings that return to their defaults, by name or by a path such as `retry.attempts`. */
+  "unset"?: (string)[]
+}
+
+/** The settings to change. All others keep their values. */
+export type ScheduleChanges = {
+  /** Ignored. The schedule name is taken from the path. */
+  "id"?: string
+  /** When the schedule runs: a cron expression, or a shorthand such as `@daily`, `@every 90m`, `@at 2026-12-24T18:00:00Z` or `@manually`. */
+  "pattern"?: string
+  /** The cron syntax of `pattern` and `exclude`: `unix` (Vixie cron), `kubernetes` (CronJob), `quartz` or `millrace`. If you omit it, `millrace` is used, and a pattern that has another meaning in another dialect is rejected. */
+  "dialect"?: "millrace" | "unix" | "kubernetes" | "quartz"
+  /** The IANA time zone of the schedule's cron pattern, such as `Europe/Berlin`. Default: UTC. */
+  "zone"?: string
+  /** How to handle schedule run times that a daylight saving time change skips or repeats. Default: `vixie` (as in Vixie cron), or the behaviour of Kubernetes or Quartz with those dialects. */
+  "dst"?: "vixie" | "skip" | "literal"
+  /** Delays each run of the schedule by a pseudo-random amount of less than this many milliseconds. */
+  "jitterMs"?: number
+  /** Cron patterns and dates on which the schedule does not run. */
+  "exclude"?: (string)[]
+  /** The schedule does not run before this time. */
+  "start"?: string
+  /** The schedule does not run at or after this time. */
+  "end"?: string
+  /** The maximum number of runs of the schedule, counted from its `start` time. */
+  "limit"?: number
+  "misfire"?: Misfire
+  "target"?: ScheduleTarget
+  /** What to do if a schedule run is due while the previous run is unfinished. Default: `skip`. */
+  "overlap"?: "skip" | "buffer_one" | "buffer_all" | "cancel_other" | "terminate_other" | "allow_all"
+  /** A schedule run and its job fail if they have not finished within this many milliseconds. The time includes retries, but not the wait for earlier runs. */
+  "deadlineMs"?: number
+  "dependsOn"?: Dependencies
+  /** Ignored. Accepted so that you can send back a schedule exactly as you read it. */
+  "state"?: {
+    [name: string]: unknown
+  }
+  /** The settings that return to their defaults, by name or by a path such as `retry.attempts`. */
+  "unset"?: (string)[]
+}
+
+/** The settings to change. All others keep their values. */
+export type WebhookChanges = {
+  /** Ignored. The webhook name comes from the URL path. */
+  "id"?: string
+  /** The URL of the webhook receiver. Each record is sent to it in a POST request. The path and query values are returned as `[redacted]`. In an update, that placeholder keeps the stored value if the origin and `tls.ca` are unchanged. */
+  "url"?: string
+  /** The topics that the webhook delivers records from. If a topic does not exist yet, delivery starts when it is created. */
+  "topics"?: (string)[]
+  "description"?: string
+  /** Where to start in a topic that is new to this webhook: `latest` delivers only new records, and `earliest` also delivers existing ones. Default: `latest`. */
+  "startsAt"?: "latest" | "earliest"
+  /** The customer that the webhook belongs to. It then delivers only records whose `tenant` header has this value, reaches only public addresses, and appears in the portal of that tenant. You cannot change it later. Default: none. */
+  "tenant"?: string
+  /** If true, a webhook without a `tenant` also gets the records that have a `tenant` header. A `filter` condition on that header selects some of them instead. Default: false. A webhook that is older than this field omits it, and gets all records until you set it. */
+  "allTenants"?: boolean
+  /** The webhook delivers only these event types, such as `invoice.paid` or `invoice.*`. The type comes from the `event-type` or `ce_type` record header, or else from the `type` field of the JSON value. Default: all records. */
+  "eventTypes"?: (string)[]
+  /** The webhook delivers only records that match all of these conditions. Default: all records. */
+  "filter"?: (WebhookCondition)[]
+  /** Builds a new JSON body for the webhook request by mapping each field name to a JSON path in the record, such as `{"id": "$.data.id"}`. Missing values are omitted. Default: the whole record value is sent. */
+  "projection"?: {
+    [name: string]: string
+  }
+  /** The webhook's request format and signature scheme. `svix` also sends the ID, timestamp and signature with the header prefix `svix-`. Default: `standard` (Standard Webhooks). */
+  "mode"?: "standard" | "svix" | "github" | "stripe" | "cloudevents_binary" | "cloudevents_structured" | "raw"
+  /** The webhook request body. `json` sends a JSON value unchanged and wraps tombstones and other values in a JSON envelope, because signature libraries parse the body. `as_is` never wraps the value, and `envelope` always does. Default: `json`, or `as_is` in mode `raw`. */
+  "body"?: "json" | "as_is" | "envelope"
+  /** Extra HTTP headers to send with every webhook request. Values are returned as `[redacted]`, except those of `Accept`, `Content-Type`, `Origin` and `User-Agent`. In an update, that placeholder keeps the stored value if the origin of the URL and `tls.ca` are unchanged. */
+  "headers"?: {
+    [name: string]: string
+  }
+  /** If true, the broker validates the receiver with the CloudEvents OPTIONS handshake when the webhook is created or changed. Requires a CloudEvents mode. */
+  "handshake"?: boolean
+  /** The webhook's delivery order. With `key` or `partition`, a record is sent only after the previous record of the same key or partition was delivered or dead-lettered. Default: `none`. */
+  "ordering"?: "none" | "key" | "partition"
+  /** The maximum number of concurrent requests to the webhook receiver. Default: 10. */
+  "concurrency"?: number
+  "rateLimit"?: WebhookRateLimit
+  /** The timeout for each webhook request, including the response, in milliseconds. Default: 15 seconds. */
+  "timeoutMs"?: number
+  "retry"?: WebhookRetry
+  "breaker"?: WebhookBreaker
+  /** The maximum number of records that the webhook may park. A record is parked while it waits for a retry, or for an earlier record of the same key or partition. Default: 10,000. */
+  "maxParked"?: number
+  /** What happens when a webhook has `maxParked` records waiting for a retry or behind one. `shorten_retries` retries the oldest record that has had six attempts at once, and dead-letters it if it fails although the receiver is healthy. `wait` stops reading new records. `deadLetter` dead-letters the failing key or partition with the most such records. Default: `shorten_retries`. */
+  "whenParkedFull"?: "shorten_retries" | "wait" | "dead_letter"
+  /** The dead-letter topic for records whose last webhook delivery attempt failed. Default: the source topic name followed by `.dlq`. */
+  "deadLetter"?: string
+  /** The topic that gets an event when the webhook starts failing, recovers, is disabled or dead-letters a record. Default: for a webhook with a `tenant`, its first topic followed by `.status`; otherwise none. */
+  "statusTopic"?: string
+  /** Disables the webhook after all requests have failed for this many milliseconds. Set to null to never disable it for failures. Default: 5 days. */
+  "disableAfterMs"?: number | null
+  "tls"?: WebhookTls
+  /** The signing secret. If you omit it, an existing webhook keeps its secret and a new one gets a generated secret. Only the response to the request that sets a secret includes it. */
+  "secret"?: string
+  /** Ignored. Accepted so that you can send back a webhook exactly as you read it. */
+  "secrets"?: (unknown)[]
+  /** Ignored. Accepted so that you can send back a webhook exactly as you read it. */
+  "state"?: {
+    [name: string]: unknown
+  }
+  /** The settings that return to their defaults, by name or by a path such as `retry.attempts`. */
+  "unset"?: (string)[]
 }
 
 /** One counter increment or an array of increments. */
@@ -726,61 +975,6 @@ export type LimitDefinition = {
   "keys"?: number
 }
 
-/** A rate limit. */
-export type Limit = {
-  /** The rate limit name. Must equal the name in the path. */
-  "name": string
-  /** The rate-limiting algorithm. `leaky_bucket` is another name for `gcra`, and `sliding_window` for `sliding_counter`. Default: `token_bucket`. */
-  "algorithm"?: "token_bucket" | "gcra" | "fixed_window" | "sliding_log" | "sliding_counter" | "concurrency" | "leaky_bucket" | "sliding_window"
-  /** The units (such as requests) that the rate limit allows per window or, with the `concurrency` algorithm, at the same time. From 1 to 1,000,000,000, except in a limit that was imported from Envoy. */
-  "limit": number
-  /** The rate limit window: a duration such as `10s` or `1m`. The `fixed_window` algorithm also accepts a calendar `day`, `week`, `month` or `year`. */
-  "window"?: string
-  /** The IANA time zone of a rate limit's calendar window, such as `day`. Default: `UTC`. */
-  "zone"?: string
-  /** The maximum burst that the rate limit allows. Default: the value of `limit` for the `token_bucket` algorithm, 1 for `leaky_bucket` and `gcra`. */
-  "burst"?: number
-  /** The number of sub-windows in a `sliding_window` or `sliding_counter` rate limit. Default: 60. */
-  "parts"?: number
-  /** How a sliding-window rate limit counts its oldest sub-window: proportionally (`interpolate`) or in full (`conservative`). Default: `interpolate`. */
-  "rounding"?: "interpolate" | "conservative"
-  /** For a rate limit with the `concurrency` algorithm: the duration after which an unreleased slot is freed. */
-  "lease"?: string
-  /** The request attributes that a check must have in its `descriptor` field for this rate limit to apply. `*` is a wildcard, and each distinct value has its own quota. */
-  "match"?: {
-    [name: string]: string
-  }
-  /** Other rate limits to skip when this one matches the request attributes (`descriptor`) of a check. */
-  "replaces"?: (string)[]
-  /** Maps each priority name to the fraction of the rate limit that checks with that `priority` may use. */
-  "shares"?: {
-    [name: string]: number
-  }
-  /** If true, the rate limit allows every check and only counts those it would have rejected. */
-  "shadow"?: boolean
-  /** A topic that receives one record per second for each key that was rejected or nearly out of quota under this rate limit. */
-  "events"?: string
-  /** The result of a check when the rate limiter is unavailable. Default: `allow`. */
-  "onError"?: "allow" | "deny"
-  /** The rate limit's consistency mode in a cluster. `strict` sends every check to the leader; `leased` and `eventual` let other brokers decide locally. Default: `strict`. */
-  "mode"?: "strict" | "leased" | "eventual"
-  /** How often brokers report rate limit usage to the leader in `leased` or `eventual` mode. Default: `100ms`, or a tenth of the refill time if that is shorter. */
-  "sync"?: string
-  "envoy"?: EnvoyDescriptor
-  /** The maximum number of keys, such as user IDs, whose usage the rate limit tracks. Default: 100,000. */
-  "keys"?: number
-}
-
-/** A higher or lower rate limit for one key. */
-export type LimitOverrideDefinition = {
-  /** The units that this key may use. It replaces the rate limit's `limit`. */
-  "limit": number
-  /** The maximum burst of this key. Default: the rate limit's burst, changed in proportion to `limit`. */
-  "burst"?: number
-  /** The duration after which the override is deleted, such as `7d`. Default: never. */
-  "expiresIn"?: string
-}
-
 /** The options for acquiring a lock. */
 export type LockRequest = {
   /** The name of the lock holder, visible to other clients. */
@@ -884,8 +1078,10 @@ export type NewWebhook = {
   "description"?: string
   /** Where to start in a topic that is new to this webhook: `latest` delivers only new records, and `earliest` also delivers existing ones. Default: `latest`. */
   "startsAt"?: "latest" | "earliest"
-  /** The customer that the webhook belongs to. It then delivers only records whose `tenant` header has this value, reaches only public addresses, and appears in the portal of that tenant. You cannot change it later. Default: none, and the webhook gets the records of all tenants. */
+  /** The customer that the webhook belongs to. It then delivers only records whose `tenant` header has this value, reaches only public addresses, and appears in the portal of that tenant. You cannot change it later. Default: none. */
   "tenant"?: string
+  /** If true, a webhook without a `tenant` also gets the records that have a `tenant` header. A `filter` condition on that header selects some of them instead. Default: false. A webhook that is older than this field omits it, and gets all records until you set it. */
+  "allTenants"?: boolean
   /** The webhook delivers only these event types, such as `invoice.paid` or `invoice.*`. The type comes from the `event-type` or `ce_type` record header, or else from the `type` field of the JSON value. Default: all records. */
   "eventTypes"?: (string)[]
   /** The webhook delivers only records that match all of these conditions. Default: all records. */
@@ -2032,6 +2228,59 @@ export interface Operations {
     body: never
     response: AttemptPage
   }
+  "patch /v1/limits/{name}": {
+    path: {
+      /** The rate limit name: letters, digits, dots, hyphens and underscores. */
+      "name": string
+    }
+    query: {
+      /** The domain (namespace) of the rate limits. Limit names are unique within a domain. */
+      "domain"?: string
+    }
+    body: LimitChanges
+    response: Limit
+  }
+  "patch /v1/limits/{name}/overrides/{key}": {
+    path: {
+      /** The rate limit name: letters, digits, dots, hyphens and underscores. */
+      "name": string
+      /** The key whose rate limit is overridden, such as a customer ID. */
+      "key": string
+    }
+    query: {
+      /** The domain (namespace) of the rate limits. Limit names are unique within a domain. */
+      "domain"?: string
+    }
+    body: LimitOverrideChanges
+    response: LimitOverride
+  }
+  "patch /v1/queues/{queue}": {
+    path: {
+      /** The queue name: up to 200 letters, digits, dots, hyphens and underscores. */
+      "queue": string
+    }
+    query: never
+    body: QueueChanges
+    response: Queue
+  }
+  "patch /v1/schedules/{id}": {
+    path: {
+      /** The schedule name: up to 200 letters, digits, dots, hyphens and underscores. */
+      "id": string
+    }
+    query: never
+    body: ScheduleChanges
+    response: Schedule
+  }
+  "patch /v1/webhooks/{id}": {
+    path: {
+      /** The webhook name: up to 200 letters, digits, dots, hyphens and underscores. */
+      "id": string
+    }
+    query: never
+    body: WebhookChanges
+    response: Webhook
+  }
   "post /v1/counters/{namespace}": {
     path: {
       /** The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores. */
@@ -2269,20 +2518,6 @@ export interface Operations {
     }
     body: LimitDefinition
     response: Limit
-  }
-  "put /v1/limits/{name}/overrides/{key}": {
-    path: {
-      /** The rate limit name: letters, digits, dots, hyphens and underscores. */
-      "name": string
-      /** The key whose rate limit is overridden, such as a customer ID. */
-      "key": string
-    }
-    query: {
-      /** The domain (namespace) of the rate limits. Limit names are unique within a domain. */
-      "domain"?: string
-    }
-    body: LimitOverrideDefinition
-    response: LimitOverride
   }
   "put /v1/locks/{name}": {
     path: {

@@ -2633,6 +2633,53 @@ export type Limit = {
   "keys"?: number
 }
 
+/** The settings to change. All others keep their values. */
+export type LimitChanges = {
+  /** The rate limit name. Must equal the name in the path. */
+  "name"?: string
+  /** The rate-limiting algorithm. `leaky_bucket` is another name for `gcra`, and `sliding_window` for `sliding_counter`. Default: `token_bucket`. */
+  "algorithm"?: "token_bucket" | "gcra" | "fixed_window" | "sliding_log" | "sliding_counter" | "concurrency" | "leaky_bucket" | "sliding_window"
+  /** The units (such as requests) that the rate limit allows per window or, with the `concurrency` algorithm, at the same time. From 1 to 1,000,000,000, except in a limit that was imported from Envoy. */
+  "limit"?: number
+  /** The rate limit window: a duration such as `10s` or `1m`. The `fixed_window` algorithm also accepts a calendar `day`, `week`, `month` or `year`. */
+  "window"?: string
+  /** The IANA time zone of a rate limit's calendar window, such as `day`. Default: `UTC`. */
+  "zone"?: string
+  /** The maximum burst that the rate limit allows. Default: the value of `limit` for the `token_bucket` algorithm, 1 for `leaky_bucket` and `gcra`. */
+  "burst"?: number
+  /** The number of sub-windows in a `sliding_window` or `sliding_counter` rate limit. Default: 60. */
+  "parts"?: number
+  /** How a sliding-window rate limit counts its oldest sub-window: proportionally (`interpolate`) or in full (`conservative`). Default: `interpolate`. */
+  "rounding"?: "interpolate" | "conservative"
+  /** For a rate limit with the `concurrency` algorithm: the duration after which an unreleased slot is freed. */
+  "lease"?: string
+  /** The request attributes that a check must have in its `descriptor` field for this rate limit to apply. `*` is a wildcard, and each distinct value has its own quota. */
+  "match"?: {
+    [name: string]: string
+  }
+  /** Other rate limits to skip when this one matches the request attributes (`descriptor`) of a check. */
+  "replaces"?: (string)[]
+  /** Maps each priority name to the fraction of the rate limit that checks with that `priority` may use. */
+  "shares"?: {
+    [name: string]: number
+  }
+  /** If true, the rate limit allows every check and only counts those it would have rejected. */
+  "shadow"?: boolean
+  /** A topic that receives one record per second for each key that was rejected or nearly out of quota under this rate limit. */
+  "events"?: string
+  /** The result of a check when the rate limiter is unavailable. Default: `allow`. */
+  "on_error"?: "allow" | "deny"
+  /** The rate limit's consistency mode in a cluster. `strict` sends every check to the leader; `leased` and `eventual` let other brokers decide locally. Default: `strict`. */
+  "mode"?: "strict" | "leased" | "eventual"
+  /** How often brokers report rate limit usage to the leader in `leased` or `eventual` mode. Default: `100ms`, or a tenth of the refill time if that is shorter. */
+  "sync"?: string
+  "envoy"?: EnvoyDescriptor
+  /** The maximum number of keys, such as user IDs, whose usage the rate limit tracks. Default: 100,000. */
+  "keys"?: number
+  /** The settings that return to their defaults, by name or by a path such as `retry.attempts`. */
+  "unset"?: (string)[]
+}
+
 export type TopKey = {
   "key": string
   /** The total units that the rate limit allowed for this key. */
@@ -2702,6 +2749,18 @@ export type LimitOverrideDefinition = {
   "burst"?: number
   /** The duration after which the override is deleted, such as `7d`. Default: never. */
   "expires_in"?: string
+}
+
+/** The settings of an override to change. All others keep their values. */
+export type LimitOverrideChanges = {
+  /** The units that this key may use. It replaces the rate limit's `limit`. */
+  "limit": number
+  /** The maximum burst of this key. Default: the rate limit's burst, changed in proportion to `limit`. */
+  "burst"?: number
+  /** The duration after which the override is deleted, such as `7d`. Default: never. */
+  "expires_in"?: string
+  /** The settings that return to their defaults. */
+  "unset"?: ("burst" | "expires_in")[]
 }
 
 export type CheckLevel = {
@@ -3418,6 +3477,43 @@ export type NewSchedule = {
   }
 }
 
+/** The settings to change. All others keep their values. */
+export type ScheduleChanges = {
+  /** Ignored. The schedule name is taken from the path. */
+  "id"?: string
+  /** When the schedule runs: a cron expression, or a shorthand such as `@daily`, `@every 90m`, `@at 2026-12-24T18:00:00Z` or `@manually`. */
+  "pattern"?: string
+  /** The cron syntax of `pattern` and `exclude`: `unix` (Vixie cron), `kubernetes` (CronJob), `quartz` or `millrace`. If you omit it, `millrace` is used, and a pattern that has another meaning in another dialect is rejected. */
+  "dialect"?: "millrace" | "unix" | "kubernetes" | "quartz"
+  /** The IANA time zone of the schedule's cron pattern, such as `Europe/Berlin`. Default: UTC. */
+  "zone"?: string
+  /** How to handle schedule run times that a daylight saving time change skips or repeats. Default: `vixie` (as in Vixie cron), or the behaviour of Kubernetes or Quartz with those dialects. */
+  "dst"?: "vixie" | "skip" | "literal"
+  /** Delays each run of the schedule by a pseudo-random amount of less than this many milliseconds. */
+  "jitter_ms"?: number
+  /** Cron patterns and dates on which the schedule does not run. */
+  "exclude"?: (string)[]
+  /** The schedule does not run before this time. */
+  "start"?: string
+  /** The schedule does not run at or after this time. */
+  "end"?: string
+  /** The maximum number of runs of the schedule, counted from its `start` time. */
+  "limit"?: number
+  "misfire"?: Misfire
+  "target"?: ScheduleTarget
+  /** What to do if a schedule run is due while the previous run is unfinished. Default: `skip`. */
+  "overlap"?: "skip" | "buffer_one" | "buffer_all" | "cancel_other" | "terminate_other" | "allow_all"
+  /** A schedule run and its job fail if they have not finished within this many milliseconds. The time includes retries, but not the wait for earlier runs. */
+  "deadline_ms"?: number
+  "depends_on"?: Dependencies
+  /** Ignored. Accepted so that you can send back a schedule exactly as you read it. */
+  "state"?: {
+    [name: string]: unknown
+  }
+  /** The settings that return to their defaults, by name or by a path such as `retry.attempts`. */
+  "unset"?: (string)[]
+}
+
 /** An upcoming run of a schedule. */
 export type NextRun = {
   "run_id": string
@@ -3594,6 +3690,47 @@ export type QueueSettings = {
   "owner"?: string
   /** Ignored. Accepted so that you can send back a queue exactly as you read it. */
   "blocked_reason"?: string
+}
+
+/** The settings to change. All others keep their values. */
+export type QueueChanges = {
+  "retry"?: Retry
+  /** An attempt at a job fails after this many milliseconds, unless the job has its own timeout. Default: no timeout. */
+  "timeout_ms"?: number
+  /** The maximum number of running jobs, across all workers. */
+  "concurrency"?: number
+  "rate_limit"?: JobRateLimit
+  /** The maximum number of running jobs of each group, across all workers. */
+  "group_concurrency"?: number
+  "group_rate_limit"?: JobRateLimit
+  /** The dead-letter topic for jobs that fail permanently. */
+  "dead_letter"?: string
+  /** How long to keep a completed or cancelled job, in milliseconds. Default: 7 days. */
+  "retention_ms"?: number
+  /** The maximum number of completed jobs to keep, and of cancelled jobs. Default: 10,000. */
+  "retention_jobs"?: number
+  /** How long to keep a failed job, in milliseconds. Default: until it is retried or deleted, or `retention_ms` if its worker has handled the failure. */
+  "failed_retention_ms"?: number
+  /** The maximum number of failed jobs to keep, and of handled failures. Default: no limit, or `retention_jobs` for handled failures. */
+  "failed_retention_jobs"?: number
+  /** How long a deduplication ID stays in use after its job was enqueued, even if the job has finished, in milliseconds. Default: 0. */
+  "deduplication_window_ms"?: number
+  /** Ignored. Accepted so that you can send back a queue exactly as you read it. */
+  "name"?: string
+  /** Ignored. Accepted so that you can send back a queue exactly as you read it. */
+  "counts"?: {
+    [name: string]: unknown
+  }
+  /** Ignored. Accepted so that you can send back a queue exactly as you read it. */
+  "status"?: {
+    [name: string]: unknown
+  }
+  /** Ignored. Accepted so that you can send back a queue exactly as you read it. */
+  "owner"?: string
+  /** Ignored. Accepted so that you can send back a queue exactly as you read it. */
+  "blocked_reason"?: string
+  /** The settings that return to their defaults, by name or by a path such as `retry.attempts`. */
+  "unset"?: (string)[]
 }
 
 /** A worker that waits for a job or holds a lease. */
@@ -4226,8 +4363,10 @@ export type Webhook = {
   "description"?: string
   /** Where to start in a topic that is new to this webhook: `latest` delivers only new records, and `earliest` also delivers existing ones. Default: `latest`. */
   "starts_at"?: "latest" | "earliest"
-  /** The customer that the webhook belongs to. It then delivers only records whose `tenant` header has this value, reaches only public addresses, and appears in the portal of that tenant. You cannot change it later. Default: none, and the webhook gets the records of all tenants. */
+  /** The customer that the webhook belongs to. It then delivers only records whose `tenant` header has this value, reaches only public addresses, and appears in the portal of that tenant. You cannot change it later. Default: none. */
   "tenant"?: string
+  /** If true, a webhook without a `tenant` also gets the records that have a `tenant` header. A `filter` condition on that header selects some of them instead. Default: false. A webhook that is older than this field omits it, and gets all records until you set it. */
+  "all_tenants"?: boolean
   /** The webhook delivers only these event types, such as `invoice.paid` or `invoice.*`. The type comes from the `event-type` or `ce_type` record header, or else from the `type` field of the JSON value. Default: all records. */
   "event_types"?: (string)[]
   /** The webhook delivers only records that match all of these conditions. Default: all records. */
@@ -4292,8 +4431,10 @@ export type WebhookBatchItem = {
   "description"?: string
   /** Where to start in a topic that is new to this webhook: `latest` delivers only new records, and `earliest` also delivers existing ones. Default: `latest`. */
   "starts_at"?: "latest" | "earliest"
-  /** The customer that the webhook belongs to. It then delivers only records whose `tenant` header has this value, reaches only public addresses, and appears in the portal of that tenant. You cannot change it later. Default: none, and the webhook gets the records of all tenants. */
+  /** The customer that the webhook belongs to. It then delivers only records whose `tenant` header has this value, reaches only public addresses, and appears in the portal of that tenant. You cannot change it later. Default: none. */
   "tenant"?: string
+  /** If true, a webhook without a `tenant` also gets the records that have a `tenant` header. A `filter` condition on that header selects some of them instead. Default: false. A webhook that is older than this field omits it, and gets all records until you set it. */
+  "all_tenants"?: boolean
   /** The webhook delivers only these event types, such as `invoice.paid` or `invoice.*`. The type comes from the `event-type` or `ce_type` record header, or else from the `type` field of the JSON value. Default: all records. */
   "event_types"?: (string)[]
   /** The webhook delivers only records that match all of these conditions. Default: all records. */
@@ -4375,8 +4516,10 @@ export type NewWebhook = {
   "description"?: string
   /** Where to start in a topic that is new to this webhook: `latest` delivers only new records, and `earliest` also delivers existing ones. Default: `latest`. */
   "starts_at"?: "latest" | "earliest"
-  /** The customer that the webhook belongs to. It then delivers only records whose `tenant` header has this value, reaches only public addresses, and appears in the portal of that tenant. You cannot change it later. Default: none, and the webhook gets the records of all tenants. */
+  /** The customer that the webhook belongs to. It then delivers only records whose `tenant` header has this value, reaches only public addresses, and appears in the portal of that tenant. You cannot change it later. Default: none. */
   "tenant"?: string
+  /** If true, a webhook without a `tenant` also gets the records that have a `tenant` header. A `filter` condition on that header selects some of them instead. Default: false. A webhook that is older than this field omits it, and gets all records until you set it. */
+  "all_tenants"?: boolean
   /** The webhook delivers only these event types, such as `invoice.paid` or `invoice.*`. The type comes from the `event-type` or `ce_type` record header, or else from the `type` field of the JSON value. Default: all records. */
   "event_types"?: (string)[]
   /** The webhook delivers only records that match all of these conditions. Default: all records. */
@@ -4423,6 +4566,71 @@ export type NewWebhook = {
   "state"?: {
     [name: string]: unknown
   }
+}
+
+/** The settings to change. All others keep their values. */
+export type WebhookChanges = {
+  /** Ignored. The webhook name comes from the URL path. */
+  "id"?: string
+  /** The URL of the webhook receiver. Each record is sent to it in a POST request. The path and query values are returned as `[redacted]`. In an update, that placeholder keeps the stored value if the origin and `tls.ca` are unchanged. */
+  "url"?: string
+  /** The topics that the webhook delivers records from. If a topic does not exist yet, delivery starts when it is created. */
+  "topics"?: (string)[]
+  "description"?: string
+  /** Where to start in a topic that is new to this webhook: `latest` delivers only new records, and `earliest` also delivers existing ones. Default: `latest`. */
+  "starts_at"?: "latest" | "earliest"
+  /** The customer that the webhook belongs to. It then delivers only records whose `tenant` header has this value, reaches only public addresses, and appears in the portal of that tenant. You cannot change it later. Default: none. */
+  "tenant"?: string
+  /** If true, a webhook without a `tenant` also gets the records that have a `tenant` header. A `filter` condition on that header selects some of them instead. Default: false. A webhook that is older than this field omits it, and gets all records until you set it. */
+  "all_tenants"?: boolean
+  /** The webhook delivers only these event types, such as `invoice.paid` or `invoice.*`. The type comes from the `event-type` or `ce_type` record header, or else from the `type` field of the JSON value. Default: all records. */
+  "event_types"?: (string)[]
+  /** The webhook delivers only records that match all of these conditions. Default: all records. */
+  "filter"?: (WebhookCondition)[]
+  /** Builds a new JSON body for the webhook request by mapping each field name to a JSON path in the record, such as `{"id": "$.data.id"}`. Missing values are omitted. Default: the whole record value is sent. */
+  "projection"?: {
+    [name: string]: string
+  }
+  /** The webhook's request format and signature scheme. `svix` also sends the ID, timestamp and signature with the header prefix `svix-`. Default: `standard` (Standard Webhooks). */
+  "mode"?: "standard" | "svix" | "github" | "stripe" | "cloudevents_binary" | "cloudevents_structured" | "raw"
+  /** The webhook request body. `json` sends a JSON value unchanged and wraps tombstones and other values in a JSON envelope, because signature libraries parse the body. `as_is` never wraps the value, and `envelope` always does. Default: `json`, or `as_is` in mode `raw`. */
+  "body"?: "json" | "as_is" | "envelope"
+  /** Extra HTTP headers to send with every webhook request. Values are returned as `[redacted]`, except those of `Accept`, `Content-Type`, `Origin` and `User-Agent`. In an update, that placeholder keeps the stored value if the origin of the URL and `tls.ca` are unchanged. */
+  "headers"?: {
+    [name: string]: string
+  }
+  /** If true, the broker validates the receiver with the CloudEvents OPTIONS handshake when the webhook is created or changed. Requires a CloudEvents mode. */
+  "handshake"?: boolean
+  /** The webhook's delivery order. With `key` or `partition`, a record is sent only after the previous record of the same key or partition was delivered or dead-lettered. Default: `none`. */
+  "ordering"?: "none" | "key" | "partition"
+  /** The maximum number of concurrent requests to the webhook receiver. Default: 10. */
+  "concurrency"?: number
+  "rate_limit"?: WebhookRateLimit
+  /** The timeout for each webhook request, including the response, in milliseconds. Default: 15 seconds. */
+  "timeout_ms"?: number
+  "retry"?: WebhookRetry
+  "breaker"?: WebhookBreaker
+  /** The maximum number of records that the webhook may park. A record is parked while it waits for a retry, or for an earlier record of the same key or partition. Default: 10,000. */
+  "max_parked"?: number
+  /** What happens when a webhook has `max_parked` records waiting for a retry or behind one. `shorten_retries` retries the oldest record that has had six attempts at once, and dead-letters it if it fails although the receiver is healthy. `wait` stops reading new records. `dead_letter` dead-letters the failing key or partition with the most such records. Default: `shorten_retries`. */
+  "when_parked_full"?: "shorten_retries" | "wait" | "dead_letter"
+  /** The dead-letter topic for records whose last webhook delivery attempt failed. Default: the source topic name followed by `.dlq`. */
+  "dead_letter"?: string
+  /** The topic that gets an event when the webhook starts failing, recovers, is disabled or dead-letters a record. Default: for a webhook with a `tenant`, its first topic followed by `.status`; otherwise none. */
+  "status_topic"?: string
+  /** Disables the webhook after all requests have failed for this many milliseconds. Set to null to never disable it for failures. Default: 5 days. */
+  "disable_after_ms"?: number | null
+  "tls"?: WebhookTls
+  /** The signing secret. If you omit it, an existing webhook keeps its secret and a new one gets a generated secret. Only the response to the request that sets a secret includes it. */
+  "secret"?: string
+  /** Ignored. Accepted so that you can send back a webhook exactly as you read it. */
+  "secrets"?: (unknown)[]
+  /** Ignored. Accepted so that you can send back a webhook exactly as you read it. */
+  "state"?: {
+    [name: string]: unknown
+  }
+  /** The settings that return to their defaults, by name or by a path such as `retry.attempts`. */
+  "unset"?: (string)[]
 }
 
 /** A new webhook signing secret and the grace period for the previous secrets. */
@@ -4800,6 +5008,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -4814,6 +5023,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -4828,6 +5038,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -4844,6 +5055,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -4865,6 +5077,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -4886,6 +5099,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -4904,6 +5118,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -4930,6 +5145,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     /** Write records to a topic */
     post: {
       parameters: { query?: never; header?: {
@@ -4974,6 +5190,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -4996,6 +5213,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -5012,6 +5230,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -5026,6 +5245,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -5061,6 +5281,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     /** Add ACLs */
     post: {
       parameters: { query?: never; header?: never; path?: never; cookie?: never }
@@ -5119,6 +5340,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -5138,6 +5360,7 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
+    patch?: never
     post?: never
     /** Delete a role */
     delete: {
@@ -5172,6 +5395,7 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
+    patch?: never
     post?: never
     /** Revoke a role from a user */
     delete: {
@@ -5203,6 +5427,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     /** Create an API key */
     post: {
       parameters: { query?: never; header?: never; path?: never; cookie?: never }
@@ -5219,6 +5444,7 @@ export interface Paths {
   "/v1/api-keys/{id}": {
     get?: never
     put?: never
+    patch?: never
     post?: never
     /** Revoke an API key */
     delete: {
@@ -5248,12 +5474,14 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
   "/v1/sessions": {
     get?: never
     put?: never
+    patch?: never
     /** Sign in */
     post: {
       parameters: { query?: never; header?: never; path?: never; cookie?: never }
@@ -5270,6 +5498,7 @@ export interface Paths {
   "/v1/sessions/current": {
     get?: never
     put?: never
+    patch?: never
     post?: never
     /** Sign out */
     delete: {
@@ -5286,6 +5515,7 @@ export interface Paths {
   "/v1/access/checks": {
     get?: never
     put?: never
+    patch?: never
     /** Check permissions */
     post: {
       parameters: { query?: never; header?: never; path?: never; cookie?: never }
@@ -5302,6 +5532,7 @@ export interface Paths {
   "/v1/cluster-key/rotate": {
     get?: never
     put?: never
+    patch?: never
     /** Rotate the cluster key */
     post: {
       parameters: { query?: {
@@ -5321,6 +5552,7 @@ export interface Paths {
   "/v1/backups/snapshots": {
     get?: never
     put?: never
+    patch?: never
     /** Create a backup snapshot */
     post: {
       parameters: { query?: never; header?: never; path?: never; cookie?: never }
@@ -5347,12 +5579,14 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
   "/v1/backups/reports": {
     get?: never
     put?: never
+    patch?: never
     /** Report a finished backup */
     post: {
       parameters: { query?: never; header?: never; path?: never; cookie?: never }
@@ -5382,6 +5616,7 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
+    patch?: never
     post?: never
     /** Release a backup hold */
     delete: {
@@ -5401,6 +5636,7 @@ export interface Paths {
   "/v1/backups/checksums": {
     get?: never
     put?: never
+    patch?: never
     /** Compute checksums of offset ranges */
     post: {
       parameters: { query?: never; header?: never; path?: never; cookie?: never }
@@ -5438,6 +5674,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     /** Create a topic */
     post: {
       parameters: { query?: never; header?: never; path?: never; cookie?: never }
@@ -5472,6 +5709,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     /** Delete a topic */
     delete: {
@@ -5491,6 +5729,7 @@ export interface Paths {
   "/v1/topics/{topic}/partitions": {
     get?: never
     put?: never
+    patch?: never
     /** Add partitions to a topic */
     post: {
       parameters: { query?: never; header?: never; path: {
@@ -5510,6 +5749,7 @@ export interface Paths {
   "/v1/topics/{topic}/delete-records": {
     get?: never
     put?: never
+    patch?: never
     /** Delete old records */
     post: {
       parameters: { query?: never; header?: never; path: {
@@ -5544,6 +5784,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     /** Change the configs of a topic, broker or group */
     post: {
       parameters: { query?: never; header?: never; path: {
@@ -5590,6 +5831,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -5609,6 +5851,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     /** Delete a consumer group */
     delete: {
@@ -5628,6 +5871,7 @@ export interface Paths {
   "/v1/groups/{group}/reset-offsets": {
     get?: never
     put?: never
+    patch?: never
     /** Reset the offsets of a group */
     post: {
       parameters: { query?: never; header?: never; path: {
@@ -5647,6 +5891,7 @@ export interface Paths {
   "/v1/groups/{group}/delete-offsets": {
     get?: never
     put?: never
+    patch?: never
     /** Delete committed offsets */
     post: {
       parameters: { query?: never; header?: never; path: {
@@ -5712,6 +5957,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -5735,6 +5981,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -5760,6 +6007,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -5779,6 +6027,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -5835,12 +6084,14 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
   "/v1/dead-letters/{topic}/redrive": {
     get?: never
     put?: never
+    patch?: never
     /** Redrive dead letters */
     post: {
       parameters: { query?: never; header?: never; path: {
@@ -5877,6 +6128,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -5893,6 +6145,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -5909,6 +6162,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -5928,6 +6182,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -5947,12 +6202,14 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
+    patch?: never
     post?: never
     delete?: never
   }
   "/v1/cluster/brokers/{id}": {
     get?: never
     put?: never
+    patch?: never
     post?: never
     /** Unregister a broker */
     delete: {
@@ -5995,6 +6252,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -6018,6 +6276,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     /** Reassign partitions */
     post: {
       parameters: { query?: never; header?: never; path?: never; cookie?: never }
@@ -6034,6 +6293,7 @@ export interface Paths {
   "/v1/cluster/reassignments/cancel": {
     get?: never
     put?: never
+    patch?: never
     /** Cancel reassignments */
     post: {
       parameters: { query?: never; header?: never; path?: never; cookie?: never }
@@ -6050,6 +6310,7 @@ export interface Paths {
   "/v1/cluster/elections": {
     get?: never
     put?: never
+    patch?: never
     /** Elect preferred leaders */
     post: {
       parameters: { query?: never; header?: never; path?: never; cookie?: never }
@@ -6066,6 +6327,7 @@ export interface Paths {
   "/v1/cluster/rebalance": {
     get?: never
     put?: never
+    patch?: never
     /** Rebalance the cluster */
     post: {
       parameters: { query?: never; header?: never; path?: never; cookie?: never }
@@ -6102,6 +6364,7 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
+    patch?: never
     post?: never
     delete?: never
   }
@@ -6118,12 +6381,14 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
   "/v1/cluster/features/upgrade": {
     get?: never
     put?: never
+    patch?: never
     /** Finalize feature levels */
     post: {
       parameters: { query?: never; header?: never; path?: never; cookie?: never }
@@ -6159,6 +6424,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -6178,12 +6444,14 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
   "/v1/transactions/{id}/abort": {
     get?: never
     put?: never
+    patch?: never
     /** Abort a transaction */
     post: {
       parameters: { query?: never; header?: never; path: {
@@ -6203,6 +6471,7 @@ export interface Paths {
   "/v1/hanging-transactions/abort": {
     get?: never
     put?: never
+    patch?: never
     /** Abort a hanging transaction */
     post: {
       parameters: { query?: never; header?: never; path?: never; cookie?: never }
@@ -6236,6 +6505,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     /** Set client quotas */
     post: {
       parameters: { query?: never; header?: never; path?: never; cookie?: never }
@@ -6279,6 +6549,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -6295,6 +6566,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -6318,6 +6590,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -6341,6 +6614,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     /** Create a user */
     post: {
       parameters: { query?: never; header?: never; path?: never; cookie?: never }
@@ -6370,6 +6644,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     /** Delete a user */
     delete: {
@@ -6402,6 +6677,7 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
+    patch?: never
     post?: never
     delete?: never
   }
@@ -6433,6 +6709,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -6459,6 +6736,7 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
+    patch?: never
     post?: never
     /** Unfence the cluster */
     delete: {
@@ -6488,12 +6766,14 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
+    patch?: never
     post?: never
     delete?: never
   }
   "/v1/cluster/switch": {
     get?: never
     put?: never
+    patch?: never
     /** Run a step of a planned switch */
     post: {
       parameters: { query?: never; header?: never; path?: never; cookie?: never }
@@ -6520,6 +6800,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -6555,6 +6836,7 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
+    patch?: never
     post?: never
     /** Remove a link */
     delete: {
@@ -6574,6 +6856,7 @@ export interface Paths {
   "/v1/links/{name}/check": {
     get?: never
     put?: never
+    patch?: never
     /** Check a link */
     post: {
       parameters: { query?: never; header?: never; path: {
@@ -6593,6 +6876,7 @@ export interface Paths {
   "/v1/links/{name}/pause": {
     get?: never
     put?: never
+    patch?: never
     /** Pause a link */
     post: {
       parameters: { query?: never; header?: never; path: {
@@ -6612,6 +6896,7 @@ export interface Paths {
   "/v1/links/{name}/resume": {
     get?: never
     put?: never
+    patch?: never
     /** Resume a link */
     post: {
       parameters: { query?: never; header?: never; path: {
@@ -6631,6 +6916,7 @@ export interface Paths {
   "/v1/links/{name}/verify": {
     get?: never
     put?: never
+    patch?: never
     /** Compare topics with the source */
     post: {
       parameters: { query?: never; header?: never; path: {
@@ -6650,6 +6936,7 @@ export interface Paths {
   "/v1/links/{name}/promote": {
     get?: never
     put?: never
+    patch?: never
     /** Promote mirror topics */
     post: {
       parameters: { query?: never; header?: never; path: {
@@ -6669,6 +6956,7 @@ export interface Paths {
   "/v1/links/{name}/failover": {
     get?: never
     put?: never
+    patch?: never
     /** Fail over mirror topics */
     post: {
       parameters: { query?: never; header?: never; path: {
@@ -6688,6 +6976,7 @@ export interface Paths {
   "/v1/links/{name}/repair": {
     get?: never
     put?: never
+    patch?: never
     /** Repair mirror partitions */
     post: {
       parameters: { query?: never; header?: never; path: {
@@ -6707,6 +6996,7 @@ export interface Paths {
   "/v1/archive/checks": {
     get?: never
     put?: never
+    patch?: never
     /** Start a check of the archive */
     post: {
       parameters: { query?: never; header?: never; path?: never; cookie?: never }
@@ -6736,12 +7026,14 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
   "/v1/archive/adopt": {
     get?: never
     put?: never
+    patch?: never
     /** Adopt the archive */
     post: {
       parameters: { query?: never; header?: never; path?: never; cookie?: never }
@@ -6773,6 +7065,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     /** Erase records by key */
     post: {
       parameters: { query?: never; header?: {
@@ -6792,6 +7085,7 @@ export interface Paths {
   "/v1/erasures/preview": {
     get?: never
     put?: never
+    patch?: never
     /** Dry-run an erasure */
     post: {
       parameters: { query?: never; header?: never; path?: never; cookie?: never }
@@ -6821,12 +7115,14 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
   "/v1/cluster/invalid-entries/{name}": {
     get?: never
     put?: never
+    patch?: never
     post?: never
     /** Discard an invalid metadata entry */
     delete: {
@@ -6846,6 +7142,7 @@ export interface Paths {
   "/v1/cluster/retention-hold": {
     get?: never
     put?: never
+    patch?: never
     post?: never
     /** Let retention continue after a restore or an import */
     delete: {
@@ -6875,6 +7172,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -6921,6 +7219,35 @@ export interface Paths {
         "name": string
       }; cookie?: never }
       requestBody: { content: { "application/json": LimitDefinition } }
+      responses: {
+        200: { headers: { "ETag"?: string; [name: string]: unknown }; content: { "application/json": Limit } }
+        201: { headers: { "ETag"?: string; [name: string]: unknown }; content: { "application/json": Limit } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    /** Create a rate limit, or change some of its settings */
+    patch: {
+      parameters: { query?: {
+        /** The domain (namespace) of the rate limits. Limit names are unique within a domain. */
+        "domain"?: string
+      }; header?: {
+        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
+        "Idempotency-Key"?: string
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
+        "Fence-Lock"?: string
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
+        "Fence-Token"?: number
+        /** Apply the change only if the resource still has this ETag. Otherwise the response is 412. */
+        "If-Match"?: string
+        /** Set to `*` to apply the change only if the resource does not exist yet. Otherwise the response is 412. */
+        "If-None-Match"?: string
+      }; path: {
+        /** The rate limit name: letters, digits, dots, hyphens and underscores. */
+        "name": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": LimitChanges } }
       responses: {
         200: { headers: { "ETag"?: string; [name: string]: unknown }; content: { "application/json": Limit } }
         201: { headers: { "ETag"?: string; [name: string]: unknown }; content: { "application/json": Limit } }
@@ -6980,6 +7307,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -6999,6 +7327,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -7022,6 +7351,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -7061,6 +7391,7 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
+    patch?: never
     post?: never
     delete?: never
   }
@@ -7089,6 +7420,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -7113,6 +7445,33 @@ export interface Paths {
         "key": string
       }; cookie?: never }
       requestBody: { content: { "application/json": LimitOverrideDefinition } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": LimitOverride } }
+        201: { headers: { [name: string]: unknown }; content: { "application/json": LimitOverride } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    /** Create an override, or change some of its settings */
+    patch: {
+      parameters: { query?: {
+        /** The domain (namespace) of the rate limits. Limit names are unique within a domain. */
+        "domain"?: string
+      }; header?: {
+        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
+        "Idempotency-Key"?: string
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
+        "Fence-Lock"?: string
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
+        "Fence-Token"?: number
+      }; path: {
+        /** The rate limit name: letters, digits, dots, hyphens and underscores. */
+        "name": string
+        /** The key whose rate limit is overridden, such as a customer ID. */
+        "key": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": LimitOverrideChanges } }
       responses: {
         200: { headers: { [name: string]: unknown }; content: { "application/json": LimitOverride } }
         201: { headers: { [name: string]: unknown }; content: { "application/json": LimitOverride } }
@@ -7152,6 +7511,7 @@ export interface Paths {
   "/v1/limit-checks": {
     get?: never
     put?: never
+    patch?: never
     /** Check a request against rate limits */
     post: {
       parameters: { query?: {
@@ -7181,6 +7541,7 @@ export interface Paths {
   "/json": {
     get?: never
     put?: never
+    patch?: never
     /** Check rate limits in Envoy's format */
     post: {
       parameters: { query?: never; header?: {
@@ -7222,6 +7583,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -7248,6 +7610,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     /** Increment counters */
     post: {
       parameters: { query?: never; header?: {
@@ -7294,6 +7657,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     /** Delete a counter */
     delete: {
@@ -7322,6 +7686,7 @@ export interface Paths {
   "/v1/counters/{namespace}/{name}/reset": {
     get?: never
     put?: never
+    patch?: never
     /** Reset a counter */
     post: {
       parameters: { query?: never; header?: {
@@ -7365,6 +7730,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -7393,6 +7759,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     /** Add elements to a distinct count */
     post: {
       parameters: { query?: never; header?: {
@@ -7441,6 +7808,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     /** Add items to a top-k list */
     post: {
       parameters: { query?: never; header?: {
@@ -7489,6 +7857,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     /** Add values to a quantile sketch */
     post: {
       parameters: { query?: never; header?: {
@@ -7559,6 +7928,7 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
+    patch?: never
     post?: never
     /** Delete the settings of a counter namespace */
     delete: {
@@ -7606,6 +7976,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -7645,6 +8016,7 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
+    patch?: never
     post?: never
     /** Release a lock */
     delete: {
@@ -7674,6 +8046,7 @@ export interface Paths {
   "/v1/locks/{name}/renew": {
     get?: never
     put?: never
+    patch?: never
     /** Renew a lock */
     post: {
       parameters: { query?: never; header?: {
@@ -7713,6 +8086,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -7737,12 +8111,14 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
   "/v1/delayed/{topic}/{schedule_id}": {
     get?: never
     put?: never
+    patch?: never
     post?: never
     /** Cancel a delayed record */
     delete: {
@@ -7792,6 +8168,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     /** Create or replace several schedules */
     post: {
       parameters: { query?: never; header?: {
@@ -7857,6 +8234,32 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
+    /** Create a schedule, or change some of its settings */
+    patch: {
+      parameters: { query?: never; header?: {
+        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
+        "Idempotency-Key"?: string
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
+        "Fence-Lock"?: string
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
+        "Fence-Token"?: number
+        /** Apply the change only if the resource still has this ETag. Otherwise the response is 412. */
+        "If-Match"?: string
+        /** Set to `*` to apply the change only if the resource does not exist yet. Otherwise the response is 412. */
+        "If-None-Match"?: string
+      }; path: {
+        /** The schedule name: up to 200 letters, digits, dots, hyphens and underscores. */
+        "id": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": ScheduleChanges } }
+      responses: {
+        200: { headers: { "ETag"?: string; [name: string]: unknown }; content: { "application/json": Schedule } }
+        201: { headers: { "ETag"?: string; [name: string]: unknown }; content: { "application/json": Schedule } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
     post?: never
     /** Delete a schedule */
     delete: {
@@ -7903,6 +8306,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -7936,12 +8340,14 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
   "/v1/schedules/{id}/pause": {
     get?: never
     put?: never
+    patch?: never
     /** Pause a schedule */
     post: {
       parameters: { query?: never; header?: {
@@ -7968,6 +8374,7 @@ export interface Paths {
   "/v1/schedules/{id}/resume": {
     get?: never
     put?: never
+    patch?: never
     /** Resume a schedule */
     post: {
       parameters: { query?: never; header?: {
@@ -7994,6 +8401,7 @@ export interface Paths {
   "/v1/schedules/{id}/trigger": {
     get?: never
     put?: never
+    patch?: never
     /** Run a schedule now */
     post: {
       parameters: { query?: never; header?: {
@@ -8020,6 +8428,7 @@ export interface Paths {
   "/v1/schedules/{id}/backfill": {
     get?: never
     put?: never
+    patch?: never
     /** Backfill a schedule */
     post: {
       parameters: { query?: never; header?: {
@@ -8065,6 +8474,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -8090,6 +8500,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -8112,7 +8523,7 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
-    /** Create or update a job queue */
+    /** Create or replace a job queue */
     put: {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
@@ -8130,6 +8541,32 @@ export interface Paths {
         "queue": string
       }; cookie?: never }
       requestBody: { content: { "application/json": QueueSettings } }
+      responses: {
+        200: { headers: { "ETag"?: string; [name: string]: unknown }; content: { "application/json": Queue } }
+        201: { headers: { "ETag"?: string; [name: string]: unknown }; content: { "application/json": Queue } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    /** Create a job queue, or change some of its settings */
+    patch: {
+      parameters: { query?: never; header?: {
+        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
+        "Idempotency-Key"?: string
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
+        "Fence-Lock"?: string
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
+        "Fence-Token"?: number
+        /** Apply the change only if the resource still has this ETag. Otherwise the response is 412. */
+        "If-Match"?: string
+        /** Set to `*` to apply the change only if the resource does not exist yet. Otherwise the response is 412. */
+        "If-None-Match"?: string
+      }; path: {
+        /** The queue name: up to 200 letters, digits, dots, hyphens and underscores. */
+        "queue": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": QueueChanges } }
       responses: {
         200: { headers: { "ETag"?: string; [name: string]: unknown }; content: { "application/json": Queue } }
         201: { headers: { "ETag"?: string; [name: string]: unknown }; content: { "application/json": Queue } }
@@ -8181,12 +8618,14 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
   "/v1/queues/{queue}/pause": {
     get?: never
     put?: never
+    patch?: never
     /** Pause a job queue */
     post: {
       parameters: { query?: never; header?: {
@@ -8213,6 +8652,7 @@ export interface Paths {
   "/v1/queues/{queue}/resume": {
     get?: never
     put?: never
+    patch?: never
     /** Resume a job queue */
     post: {
       parameters: { query?: never; header?: {
@@ -8275,6 +8715,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     /** Enqueue a job */
     post: {
       parameters: { query?: never; header?: {
@@ -8301,6 +8742,7 @@ export interface Paths {
   "/v1/queues/{queue}/job-batches": {
     get?: never
     put?: never
+    patch?: never
     /** Enqueue a batch of jobs */
     post: {
       parameters: { query?: never; header?: {
@@ -8343,12 +8785,14 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
   "/v1/queues/{queue}/job-actions": {
     get?: never
     put?: never
+    patch?: never
     /** Retry, cancel, promote or delete jobs in bulk */
     post: {
       parameters: { query?: never; header?: {
@@ -8393,6 +8837,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     /** Delete a job */
     delete: {
@@ -8421,6 +8866,7 @@ export interface Paths {
   "/v1/queues/{queue}/jobs/{id}/cancel": {
     get?: never
     put?: never
+    patch?: never
     /** Cancel a job */
     post: {
       parameters: { query?: never; header?: {
@@ -8449,6 +8895,7 @@ export interface Paths {
   "/v1/queues/{queue}/jobs/{id}/retry": {
     get?: never
     put?: never
+    patch?: never
     /** Retry a job */
     post: {
       parameters: { query?: never; header?: {
@@ -8477,6 +8924,7 @@ export interface Paths {
   "/v1/queues/{queue}/jobs/{id}/promote": {
     get?: never
     put?: never
+    patch?: never
     /** Run a delayed job now */
     post: {
       parameters: { query?: never; header?: {
@@ -8505,6 +8953,7 @@ export interface Paths {
   "/v1/queues/{queue}/take": {
     get?: never
     put?: never
+    patch?: never
     /** Lease the next available jobs */
     post: {
       parameters: { query?: never; header?: never; path: {
@@ -8524,6 +8973,7 @@ export interface Paths {
   "/v1/queues/{queue}/reports": {
     get?: never
     put?: never
+    patch?: never
     /** Renew, complete, fail or release leased jobs */
     post: {
       parameters: { query?: never; header?: never; path: {
@@ -8564,6 +9014,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     /** Create or replace several webhooks */
     post: {
       parameters: { query?: never; header?: {
@@ -8629,6 +9080,32 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
+    /** Create a webhook, or change some of its settings */
+    patch: {
+      parameters: { query?: never; header?: {
+        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
+        "Idempotency-Key"?: string
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
+        "Fence-Lock"?: string
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
+        "Fence-Token"?: number
+        /** Apply the change only if the resource still has this ETag. Otherwise the response is 412. */
+        "If-Match"?: string
+        /** Set to `*` to apply the change only if the resource does not exist yet. Otherwise the response is 412. */
+        "If-None-Match"?: string
+      }; path: {
+        /** The webhook name: up to 200 letters, digits, dots, hyphens and underscores. */
+        "id": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": WebhookChanges } }
+      responses: {
+        200: { headers: { "ETag"?: string; [name: string]: unknown }; content: { "application/json": Webhook } }
+        201: { headers: { "ETag"?: string; [name: string]: unknown }; content: { "application/json": Webhook } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
     post?: never
     /** Delete a webhook */
     delete: {
@@ -8659,6 +9136,7 @@ export interface Paths {
   "/v1/webhooks/{id}/pause": {
     get?: never
     put?: never
+    patch?: never
     /** Pause a webhook */
     post: {
       parameters: { query?: never; header?: {
@@ -8685,6 +9163,7 @@ export interface Paths {
   "/v1/webhooks/{id}/resume": {
     get?: never
     put?: never
+    patch?: never
     /** Resume a webhook */
     post: {
       parameters: { query?: never; header?: {
@@ -8711,6 +9190,7 @@ export interface Paths {
   "/v1/webhooks/{id}/rotate": {
     get?: never
     put?: never
+    patch?: never
     /** Rotate the signing secret of a webhook */
     post: {
       parameters: { query?: never; header?: {
@@ -8737,6 +9217,7 @@ export interface Paths {
   "/v1/webhooks/{id}/test": {
     get?: never
     put?: never
+    patch?: never
     /** Send a test event to a webhook */
     post: {
       parameters: { query?: never; header?: never; path: {
@@ -8756,6 +9237,7 @@ export interface Paths {
   "/v1/webhooks/{id}/replay": {
     get?: never
     put?: never
+    patch?: never
     /** Replay records to a webhook */
     post: {
       parameters: { query?: never; header?: {
@@ -8806,6 +9288,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -8827,6 +9310,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -8857,6 +9341,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -8876,6 +9361,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     /** Create a portal link for a tenant */
     post: {
       parameters: { query?: never; header?: never; path: {
@@ -8915,6 +9401,7 @@ export interface Paths {
   "/v1/tenants/{tenant}/portal-links/{link}": {
     get?: never
     put?: never
+    patch?: never
     post?: never
     /** Revoke a portal link */
     delete: {
@@ -8953,6 +9440,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -8978,6 +9466,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -8999,6 +9488,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     /** Delete a Redis key */
     delete: {
@@ -9044,6 +9534,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -9063,6 +9554,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     /** Delete an outbox */
     delete: {
@@ -9082,6 +9574,7 @@ export interface Paths {
   "/v1/outboxes/{outbox}/batches/{batch}": {
     get?: never
     put?: never
+    patch?: never
     /** Apply a batch of outbox rows */
     post: {
       parameters: { query?: never; header?: never; path: {
@@ -9103,6 +9596,7 @@ export interface Paths {
   "/v1/outboxes/{outbox}/batches/{batch}/close": {
     get?: never
     put?: never
+    patch?: never
     /** Close a batch of outbox rows */
     post: {
       parameters: { query?: never; header?: never; path: {
@@ -9137,12 +9631,14 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
+    patch?: never
     post?: never
     delete?: never
   }
   "/v1/outboxes/{outbox}/lookup": {
     get?: never
     put?: never
+    patch?: never
     /** Look up applied outbox rows */
     post: {
       parameters: { query?: never; header?: never; path: {
@@ -9172,6 +9668,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }
@@ -9186,6 +9683,7 @@ export interface Paths {
       }
     }
     put?: never
+    patch?: never
     post?: never
     delete?: never
   }

@@ -130,14 +130,14 @@ describe.each(Object.entries(APPS))('the middleware for %s', (_, createApp) => {
     while ((await statusOf()) !== 200);
   })
 
-  it.each([
-    [false, 200],
-    [true, 503],
-  ])('reports a failed check, and with failClosed %s responds with %i', async (failClosed, status) => {
-    const onError = vi.fn()
-    expect(await (await serve({ failClosed, onError })).statusOf()).toBe(status)
-    expect(onError.mock.calls[0]![0]).toBeInstanceOf(NotFoundError)
-  })
+  it.each([false, true])(
+    'reports an unknown limit and responds with 503, with failClosed %s',
+    async (failClosed) => {
+      const onError = vi.fn()
+      expect(await (await serve({ failClosed, onError })).statusOf()).toBe(503)
+      expect(onError.mock.calls[0]![0]).toBeInstanceOf(NotFoundError)
+    },
+  )
 
   it('logs repeated errors once if there is no callback', async () => {
     const log = vi.spyOn(console, 'error').mockImplementation(() => {})

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { InvalidRequestError, QuotaExceededError, UnavailableError } from '../errors.ts'
+import { MillraceError, UnavailableError } from '../errors.ts'
 import type { Millrace } from '../millrace.ts'
 import type { Descriptor, LimitCheckResult } from '../services/limits.ts'
 import { logError, NODE_RUNTIME } from '../transport/node-runtime.ts'
@@ -24,7 +24,7 @@ export interface RateLimitOptions<Request> {
   readonly key?: ((request: Request) => Key | Promise<Key>) | undefined
   /** The number of units that a request consumes. Default: 1. */
   readonly cost?: number | ((request: Request) => number | Promise<number>) | undefined
-  /** If true, a request that cannot be checked gets status 503. Default: false, which lets it through. */
+  /** If true, a request gets status 503 during an outage, as it does after any other error. Default: it passes. */
   readonly failClosed?: boolean | undefined
   /** Receives the error of each request that cannot be checked. Default: log one to stderr every 10 s. */
   readonly onError?: ((error: unknown, request: Request) => void) | undefined
@@ -89,7 +89,7 @@ export class RequestLimiter<Request> {
           : limits.check(limit, key, { cost, domain }),
       )
     } catch (error) {
-      return this.#fallBack(error, request, !isCausedByRequests(error))
+      return this.#fallBack(error, request, isOutage(error))
     }
     const { allowed, headers = {}, lease, error } = result
     if (error !== undefined) return this.#fallBack(new UnavailableError(error), request, allowed)
@@ -122,12 +122,12 @@ export class RequestLimiter<Request> {
   }
 }
 
-/** Returns whether a check was invalid, or overflowed the client's queue. An end user could provoke either. */
-function isCausedByRequests(error: unknown): boolean {
-  return (
-    error instanceof InvalidRequestError ||
-    (error instanceof QuotaExceededError && error.status === undefined)
-  )
+/**
+ * Returns whether a check failed because the brokers are unavailable. Failing open for another error, such
+ * as an unknown limit or a revoked key, would disable the limit for good, or let an end user bypass it.
+ */
+function isOutage(error: unknown): boolean {
+  return error instanceof UnavailableError || (error instanceof MillraceError && (error.status ?? 0) >= 500)
 }
 
 function shortened(key: string): string {

@@ -16,6 +16,7 @@ import {
   type IdempotencyOption,
   type Key,
   keyText,
+  rejectEmptyFilters,
   rejectExtraOptions,
   rejectUnknownOptions,
 } from '../transport/options.ts'
@@ -395,18 +396,13 @@ function rejectLooseFilter(filter: JobFilter): void {
     throw new InvalidRequestError(
       "a bulk action needs a plain object as its filter, such as { state: 'failed' }, or {} for all jobs",
     )
-  for (const [name, value] of Object.entries(filter))
-    if (['undefined', 'function', 'symbol'].includes(typeof value) && name !== 'dryRun')
-      throw new InvalidRequestError(
-        `the filter's ${name} has the type ${typeof value}: omit it to select jobs with any value`,
-      )
+  rejectEmptyFilters(filter)
 }
 
 /** An undefined ID would be omitted from the request, which would then select every job. */
 function deduplicationFilter(id: Key, options: LookupOptions) {
   rejectUnknownOptions(options, ['name'])
-  if (typeof keyText(id) === 'string')
-    return { deduplicationId: id, ...(options.name !== undefined && { name: options.name }) }
+  if (typeof keyText(id) === 'string') return { deduplicationId: id, ...options }
   throw new InvalidRequestError(`the deduplication ID must be a string or an integer; got ${typeof id}`)
 }
 

@@ -3,9 +3,10 @@ import type {
   BatchCheckResult,
   Check,
   Limit,
+  LimitChanges,
   LimitDefinition,
   LimitOverride,
-  LimitOverrideDefinition,
+  LimitOverrideChanges,
   LimitWithCounts,
 } from '../generated/models.ts'
 import type { BatchCheckResponse } from '../generated/paths.ts'
@@ -84,8 +85,20 @@ export class Limits {
     this.#checksWithoutHeaders = checkBatcher(transport)
   }
 
-  /** Creates or replaces a rate limit, such as `{ limit: 100, window: '1m' }`. */
-  set(name: string, definition: Input<LimitDefinition>, options: DomainOption = {}): Promise<Limit> {
+  /**
+   * Creates a rate limit, such as `{ limit: 100, window: '1m' }`, or changes the settings that you pass. `unset`
+   * returns settings to their defaults.
+   */
+  set(name: string, changes: Input<LimitChanges>, options: DomainOption = {}): Promise<Limit> {
+    return this.#transport.request('patch /v1/limits/{name}', {
+      path: { name },
+      query: options,
+      body: changes,
+    })
+  }
+
+  /** Like `set`, but the settings that you omit return to their defaults. */
+  replace(name: string, definition: Input<LimitDefinition>, options: DomainOption = {}): Promise<Limit> {
     return this.#transport.request('put /v1/limits/{name}', {
       path: { name },
       query: options,
@@ -119,15 +132,15 @@ export class Limits {
     await this.#transport.request('put /v1/limit-domains/{domain}', input)
   }
 
-  /** Raises or lowers the limit of one key, such as `{ limit: 5000, expiresIn: '7d' }`. */
+  /** Raises or lowers the limit of one key, such as `{ limit: 5000, expiresIn: '7d' }`. Omitted settings are kept. */
   setOverride(
     name: string,
     key: Key,
-    override: Input<LimitOverrideDefinition>,
+    override: Input<LimitOverrideChanges>,
     options: DomainOption = {},
   ): Promise<LimitOverride> {
     const input = { path: { name, key }, query: options, body: override }
-    return this.#transport.request('put /v1/limits/{name}/overrides/{key}', input)
+    return this.#transport.request('patch /v1/limits/{name}/overrides/{key}', input)
   }
 
   /** Yields the overrides of a rate limit, by key. */

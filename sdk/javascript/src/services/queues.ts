@@ -1,9 +1,9 @@
-import type { Queue, QueueSettings } from '../generated/models.ts'
+import type { Queue, QueueChanges, QueueSettings } from '../generated/models.ts'
 import type { Input } from '../transport/spelling.ts'
 import type { ListFilter, Transport } from '../transport/transport.ts'
 import { expandAtMostOnce, type JobOptions } from './jobs.ts'
 
-/** Manages worker queues. Calls for an unknown queue throw `QueueNotFoundError`, except for `set`. */
+/** Manages worker queues. Calls for an unknown queue throw `QueueNotFoundError`, except for `set` and `replace`. */
 export class Queues {
   readonly #transport: Transport
 
@@ -11,10 +11,20 @@ export class Queues {
     this.#transport = transport
   }
 
-  /** Creates a queue, or replaces its settings and keeps its jobs. */
+  /** Creates a queue, or changes the settings that you pass. `unset` returns settings to their defaults. */
   async set(
     queue: string,
-    settings: Input<QueueSettings> & Pick<JobOptions, 'atMostOnce'> = {},
+    changes: Input<QueueChanges> & Pick<JobOptions, 'atMostOnce'> = {},
+    ...extra: []
+  ): Promise<Queue> {
+    const body = 'atMostOnce' in Object(changes) ? expandAtMostOnce(changes) : changes
+    return this.#transport.request('patch /v1/queues/{queue}', { path: { queue }, extra, body })
+  }
+
+  /** Like `set`, but the settings that you omit return to their defaults. The queue keeps its jobs. */
+  async replace(
+    queue: string,
+    settings: Input<QueueSettings> & Pick<JobOptions, 'atMostOnce'>,
     ...extra: []
   ): Promise<Queue> {
     const body = 'atMostOnce' in Object(settings) ? expandAtMostOnce(settings) : settings

@@ -1,4 +1,4 @@
-import type { NewSchedule, Run, Schedule, TriggeredRun } from '../generated/models.ts'
+import type { NewSchedule, Run, Schedule, ScheduleChanges, TriggeredRun } from '../generated/models.ts'
 import type { Input } from '../transport/spelling.ts'
 import type { ListFilter, Transport } from '../transport/transport.ts'
 
@@ -11,10 +11,16 @@ export class Schedules {
   }
 
   /**
-   * Creates or replaces a schedule. With `target.queue`, each run enqueues one job in that queue.
+   * Creates a schedule, or changes the settings that you pass. `unset` returns settings to their defaults. With
+   * `target.queue`, each run enqueues one job in that queue.
    * @throws ConflictError if that queue does not exist
    */
-  set(id: string, schedule: Input<NewSchedule>, ...extra: []): Promise<Schedule> {
+  set(id: string, changes: Input<ScheduleChanges>, ...extra: []): Promise<Schedule> {
+    return this.#transport.request('patch /v1/schedules/{id}', { path: { id }, extra, body: changes })
+  }
+
+  /** Like `set`, but the settings that you omit return to their defaults. */
+  replace(id: string, schedule: Input<NewSchedule>, ...extra: []): Promise<Schedule> {
     return this.#transport.request('put /v1/schedules/{id}', { path: { id }, extra, body: schedule })
   }
 

@@ -6,6 +6,7 @@ import type {
   Receipt,
   Webhook,
   WebhookAttempt,
+  WebhookChanges,
   WebhookReplay,
   WebhookReplayResult,
   WebhookTestRequest,
@@ -72,8 +73,16 @@ export class Webhooks {
     return { id, ...records[0]! }
   }
 
-  /** Creates or replaces a webhook. Store the `secret` of a new one, because `get` does not return it. */
-  set(id: string, webhook: Input<NewWebhook>, ...extra: []): Promise<Webhook> {
+  /**
+   * Creates a webhook, or changes the settings that you pass. `unset` returns settings to their defaults. Store the
+   * `secret` of a new webhook, because `get` does not return it.
+   */
+  set(id: string, changes: Input<WebhookChanges>, ...extra: []): Promise<Webhook> {
+    return this.#transport.request('patch /v1/webhooks/{id}', { path: { id }, extra, body: changes })
+  }
+
+  /** Like `set`, but the settings that you omit return to their defaults. The webhook keeps its signing secret. */
+  replace(id: string, webhook: Input<NewWebhook>, ...extra: []): Promise<Webhook> {
     return this.#transport.request('put /v1/webhooks/{id}', { path: { id }, extra, body: webhook })
   }
 
@@ -141,8 +150,9 @@ export class Webhooks {
   }
 
   /** Revokes the portal link with this ID, or without an ID all links of the tenant. */
-  async revokePortalLinks(tenant: Key, id?: string, ...extra: []): Promise<void> {
-    await (id === undefined
+  async revokePortalLinks(tenant: Key, ...rest: [id?: string]): Promise<void> {
+    const [id = '', ...extra] = rest
+    await (rest.length === 0
       ? this.#transport.request('delete /v1/tenants/{tenant}/portal-links', { path: { tenant }, extra })
       : this.#transport.request('delete /v1/tenants/{tenant}/portal-links/{link}', {
           path: { tenant, link: id },

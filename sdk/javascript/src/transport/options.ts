@@ -96,6 +96,23 @@ export function rejectUnknownOptions<Options extends object>(
   }
 }
 
+/**
+ * Throws an `InvalidRequestError` if a filter was passed without a value, such as `{ tenant: user.misspelled }`. The
+ * request would omit it, and select everything.
+ * @param names The fields to check. Default: all but those that are no filters.
+ */
+export function rejectEmptyFilters(filters: unknown, names?: readonly string[]): void {
+  for (const [name, value] of Object.entries(filters ?? {})) {
+    if (names ? !names.includes(name) : ['domain', 'dryRun'].includes(name)) continue
+    // An empty name or error type selects the jobs without one.
+    const isEmpty = value === null || (value === '' && name !== 'name' && name !== 'errorType')
+    if (isEmpty || ['undefined', 'function', 'symbol'].includes(typeof value))
+      throw new InvalidRequestError(
+        `the filter's ${name} must have a value, but ${isEmpty ? 'is empty' : `has the type ${typeof value}`}: pass one, or omit the field`,
+      )
+  }
+}
+
 /** Throws an `InvalidRequestError` for options in the surplus arguments of a method that has no options. */
 export function rejectExtraOptions(extra: readonly unknown[] = []): void {
   for (const options of extra)

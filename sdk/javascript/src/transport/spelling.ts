@@ -3,10 +3,15 @@ import { types } from 'node:util'
 import { InvalidRequestError } from '../errors.ts'
 import { REQUESTS, SCHEMAS, USER_DATA_FIELDS } from '../generated/schemas.ts'
 import type { WireRequest } from './endpoint.ts'
-import { camelCase, type Key, keyText, rejectUnknownOptions } from './options.ts'
+import { camelCase, type Key, keyText, rejectEmptyFilters, rejectUnknownOptions } from './options.ts'
 import type { Schema } from './schema.ts'
 
 const KEY_FIELDS = ['key', 'group', 'tenant', 'deduplicationId'] as const
+
+/** The settings that narrow what a definition applies to. */
+const SCOPE_FIELDS = ['tenant', 'filter', 'eventTypes', 'projection', 'match']
+/** The objects whose fields are all filters. */
+const FILTER_SCHEMAS = ['WebhookCondition', 'WebhookReplay']
 
 /** An argument. It also accepts readonly arrays, `undefined` for an optional field, integers as keys, and dates as times. */
 export type Input<Value> = Value extends readonly (infer Item)[]
@@ -14,7 +19,7 @@ export type Input<Value> = Value extends readonly (infer Item)[]
   : Value extends object
     ? {
         readonly [Name in keyof Value]:
-          | Input<Value[Name]>
+          | (Name extends 'unset' ? readonly string[] : Input<Value[Name]>)
           | (undefined extends Value[Name] ? undefined : never)
           | (Name extends (typeof KEY_FIELDS)[number] ? Key : never)
           | (Name extends 'since' | 'until' ? Date : never)
@@ -23,7 +28,7 @@ export type Input<Value> = Value extends readonly (infer Item)[]
 
 /**
  * Renames the fields that `schema` declares.
- * @throws InvalidRequestError for any other field
+ * @throws InvalidRequestError for any other field, and for a scope without a value
  */
 export function toWire(schema: Schema | undefined, value: unknown): unknown {
   if (types.isDate(value)) return value.toJSON() ?? String(value)
@@ -34,14 +39,24 @@ export function toWire(schema: Schema | undefined, value: unknown): unknown {
   const wireNames = Object.keys(properties)
   const names = wireNames.map(camelCase)
   rejectUnknownOptions(value as Record<string, unknown>, names)
+  rejectEmptyFilters(value, FILTER_SCHEMAS.includes(schema.$ref ?? '') ? undefined : SCOPE_FIELDS)
   const fields: Record<string, unknown> = {}
   for (const [name, field] of Object.entries(value)) {
     const wireName = wireNames[names.indexOf(name)]!
-    fields[wireName] = KEY_FIELDS.includes(name as 'key')
-      ? keyText(field)
-      : toWire(properties[wireName], wholeMs(wireName, field))
+    if (name === 'match')
+      rejectEmptyFilters(
+        field,
+        Object.keys(field).filter((key) => field[key] !== ''),
+      )
+    if (name === 'unset' && Array.isArray(field)) fields[wireName] = field.map(snakeCase)
+    else if (KEY_FIELDS.includes(name as 'key')) fields[wireName] = keyText(field)
+    else fields[wireName] = toWire(properties[wireName], wholeMs(wireName, field))
   }
   return fields
+}
+
+function snakeCase(name: unknown): string {
+  return String(name).replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)
 }
 
 /**

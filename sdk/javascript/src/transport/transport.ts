@@ -15,7 +15,13 @@ import {
 } from './encoding.ts'
 import { Endpoint, type WireRequest, type WireResponse } from './endpoint.ts'
 import { allowManyListeners, type ClientRuntime, uniqueId } from './node-runtime.ts'
-import { type MillraceOptions, parseUrls, rejectExtraOptions, validInteger } from './options.ts'
+import {
+  type MillraceOptions,
+  parseUrls,
+  rejectEmptyFilters,
+  rejectExtraOptions,
+  validInteger,
+} from './options.ts'
 import { type Leader, type Route, Router } from './router.ts'
 import { fromWire, type Input, toWire } from './spelling.ts'
 
@@ -247,8 +253,9 @@ export class Transport {
     field: Field,
     input: Arguments<GetOf<Path>>,
   ): AsyncGenerator<ItemOf<Operations[GetOf<Path>]['response'][Field]>>
-  async *list(template: PathWith<'get'>, field: string, input: object): AsyncGenerator<unknown> {
+  async *list(template: PathWith<'get'>, field: string, input: { query?: unknown }): AsyncGenerator<unknown> {
     const { path, query } = wireInput(`get ${template}` as keyof Operations, input)
+    rejectEmptyFilters(input.query)
     let cursor: unknown
     do {
       const pageInput = { path, query: { ...query, cursor } }

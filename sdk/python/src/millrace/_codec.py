@@ -118,6 +118,21 @@ def present(**values: object) -> JsonObject:
     return {name: value for name, value in values.items() if value is not None}
 
 
+OMITTED: Any = ...
+"""The default of a filter. None cannot be the default, because it is what a failed lookup returns."""
+
+
+def scope(**filters: object) -> JsonObject:
+    """Returns the filters that were passed. One without a value is an error, because it would select all."""
+    for name, value in filters.items():
+        # An empty name or error type selects the jobs without one.
+        if value is None or (value == "" and name not in ("name", "error_type")):
+            raise InvalidRequestError(
+                f"the filter {name} is {value!r}: pass a value, or omit it to select all"
+            )
+    return {name: value for name, value in filters.items() if value is not OMITTED}
+
+
 def as_text(key: object) -> Any:
     """Converts a `Key` to its text. Other values are left for validation to reject."""
     key = key.value if isinstance(key, Enum) else key

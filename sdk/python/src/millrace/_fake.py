@@ -4,6 +4,7 @@ import base64
 import threading
 import time
 from collections import defaultdict
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
 from typing import Any
@@ -86,6 +87,14 @@ def _snapshot(body: Any) -> Any:
     return copy
 
 
+def _merged(stored: JsonObject, changes: JsonObject, unset: Sequence[str], parent: str = "") -> JsonObject:
+    """Merges like a broker, except that it keeps the settings that a change contradicts."""
+    kept = {name: value for name, value in stored.items() if parent + name not in unset}
+    groups = kept.keys() & {"retry", "rate_limit", "group_rate_limit", "misfire", "target"}
+    merged = {name: _merged(kept[name], changes.get(name, {}), unset, f"{parent}{name}.") for name in groups}
+    return kept | changes | merged
+
+
 class FakeState:
     def __init__(self) -> None:
         self.jobs: list[RecordedJob] = []
@@ -96,6 +105,7 @@ class FakeState:
         self._counters: dict[tuple[str, str], int] = defaultdict(int)
         self._denied: dict[tuple[str, str | None], int] = {}
         """The `retry_after_ms` by limit and key."""
+        self._definitions: dict[tuple[str, str], JsonObject] = {}
         self._receipts: dict[str, tuple[object, JsonObject]] = {}
         self._lock = threading.Lock()
 
@@ -157,8 +167,10 @@ class FakeState:
                 return {"value": self._counters[counter]}
             case ["POST", "limit-checks"]:
                 return {"results": [self._check(each) for each in body]}
-            case ["PUT", "queues" | "limits" | "schedules", name]:
-                return {**body, "name": name, "id": name}
+            case ["PUT" | "PATCH" as method, "queues" | "limits" | "schedules" as kind, name]:
+                stored = self._definitions.get((kind, name), {}) if method == "PATCH" else {}
+                self._definitions[kind, name] = _merged(stored, body, body.pop("unset", ()))
+                return {**self._definitions[kind, name], "name": name, "id": name}
         raise NotImplementedError(
             f"FakeBroker does not support {route[0]} /v1/{'/'.join(route[1:])}: mock the call"
         )

@@ -14,7 +14,7 @@ from typing_extensions import TypedDict
 from ._bridge import block_on
 from ._client import AsyncMillrace, Millrace
 from ._runner import logger
-from .errors import InvalidRequestError, MillraceError, UnavailableError
+from .errors import MillraceError, UnavailableError
 from .models import LimitCheck
 
 Request = TypeVar("Request")
@@ -41,7 +41,7 @@ class MiddlewareOptions(TypedDict, Generic[Request], total=False):
     skip: Callable[[Request], bool]
     """Returns True for requests that are not limited, such as health checks."""
     fail_closed: bool
-    """If a check fails, respond with status 503 instead of allowing the request."""
+    """In an outage, respond with status 503 instead of allowing the request. Other errors always do."""
     on_error: Callable[[MillraceError], None] | None
     """Called for each failed check. Default: log an error, at most every 10 s."""
 
@@ -136,8 +136,7 @@ class RequestLimiter(Generic[Request]):
 
     def _conclude(self, target: Target, check: LimitCheck | MillraceError) -> Decision:
         if isinstance(check, MillraceError):
-            # A client that can cause an invalid cost must not bypass the limit.
-            return self._fall_back(check, may_allow=not isinstance(check, InvalidRequestError))
+            return self._fall_back(check, may_allow=_is_outage(check))
         if check.error:
             return self._fall_back(UnavailableError(check.error), may_allow=check.allowed)
         if not check.allowed:
@@ -173,6 +172,11 @@ def blocking_limiter(
     if not isinstance(client, Millrace):
         raise TypeError("this middleware needs a Millrace client; for AsyncMillrace, use millrace.asgi")
     return RequestLimiter(client._inner, options, address_of)
+
+
+def _is_outage(error: MillraceError) -> bool:
+    """Any other error, such as an unknown limit or a revoked key, would disable the limit for good."""
+    return isinstance(error, UnavailableError) or (error.status or 0) >= 500
 
 
 def _shorten(key: str) -> str:

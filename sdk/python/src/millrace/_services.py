@@ -14,10 +14,12 @@ from ._attempt import AsyncHandler
 from ._batcher import Send
 from ._bridge import block_on_loop, is_inline, sleep
 from ._codec import (
+    OMITTED,
     JsonObject,
     as_text,
     decode,
     present,
+    scope,
     seconds,
     settings_body,
 )
@@ -41,11 +43,9 @@ from ._writes import (
     job_body,
     keyed,
     record_body,
-    require,
     text,
 )
 from .errors import (
-    ConflictError,
     InvalidRequestError,
     MillraceError,
     NotFoundError,
@@ -81,12 +81,16 @@ from .settings import (
     Duration,
     JobFilter,
     Key,
+    LimitChanges,
     LimitSettings,
     PortalLinkSettings,
+    QueueChanges,
     QueueSettings,
     ReplaySelection,
     Retry,
+    ScheduleChanges,
     ScheduleSettings,
+    WebhookChanges,
     WebhookSettings,
 )
 
@@ -139,8 +143,15 @@ class FenceableService(Service):
 class AsyncLimits(Service):
     """Rate limits. A `domain` is a namespace of limits. Default: "default"."""
 
-    async def set(self, name: str, *, domain: str | None = None, **settings: Unpack[LimitSettings]) -> Limit:
-        """Creates or replaces a rate limit, as in `set("login", limit=3, window="1m")`."""
+    async def set(self, name: str, *, domain: str | None = None, **changes: Unpack[LimitChanges]) -> Limit:
+        """Creates a rate limit, as in `set("login", limit=3, window="1m")`, or changes the given settings."""
+        target = path("/v1/limits/{}", name, domain=domain)
+        return decode(Limit, await self._call("PATCH", target, checked_body(changes, LimitChanges)))
+
+    async def replace(
+        self, name: str, *, domain: str | None = None, **settings: Unpack[LimitSettings]
+    ) -> Limit:
+        """Like `set`, but the settings that you omit return to their defaults."""
         return decode(
             Limit,
             await self._call(
@@ -172,12 +183,16 @@ class AsyncLimits(Service):
         limit: int,
         burst: int | None = None,
         expires_in: str | None = None,
+        unset: Sequence[Literal["burst", "expires_in"]] = (),
         domain: str | None = None,
     ) -> LimitOverride:
-        """Raises or lowers the limit of one key. `expires_in` is a duration such as "7d". Default: never."""
+        """Raises or lowers the limit of one key. `expires_in` is a duration such as "7d".
+
+        An existing override keeps its burst and its expiry, unless you pass or `unset` them.
+        """
         target = path("/v1/limits/{}/overrides/{}", name, as_text(key), domain=domain)
-        body = present(limit=limit, burst=burst, expires_in=expires_in)
-        return decode(LimitOverride, await self._call("PUT", target, body))
+        body = present(limit=limit, burst=burst, expires_in=expires_in, unset=unset or None)
+        return decode(LimitOverride, await self._call("PATCH", target, body))
 
     def list_overrides(self, name: str, *, domain: str | None = None) -> AsyncIterator[LimitOverride]:
         """Iterates over the overrides of a rate limit, by key."""
@@ -316,9 +331,11 @@ class AsyncCounters(FenceableService):
                 raise
             return 0
 
-    def list(self, namespace: str, *, prefix: str | None = None) -> AsyncIterator[Counter]:
+    def list(self, namespace: str, *, prefix: str = OMITTED) -> AsyncIterator[Counter]:
         """Iterates over the counters of a namespace."""
-        return self._transport.paginate(Counter, "counters", "/v1/counters/{}", namespace, prefix=prefix)
+        return self._transport.paginate(
+            Counter, "counters", "/v1/counters/{}", namespace, **scope(prefix=prefix)
+        )
 
     async def reset(self, namespace: str, name: Key) -> int:
         """Atomically sets a counter to 0 and returns its previous value, or raises `NotFoundError`."""
@@ -335,8 +352,13 @@ class AsyncCounters(FenceableService):
 class AsyncQueues(Service):
     """Job queues."""
 
-    async def set(self, name: str, **settings: Unpack[QueueSettings]) -> Queue:
-        """Creates a queue or replaces its settings. Existing jobs are kept."""
+    async def set(self, name: str, **changes: Unpack[QueueChanges]) -> Queue:
+        """Creates a queue, or changes the given settings."""
+        target = path("/v1/queues/{}", name)
+        return decode(Queue, await self._call("PATCH", target, checked_body(changes, QueueChanges)))
+
+    async def replace(self, name: str, **settings: Unpack[QueueSettings]) -> Queue:
+        """Like `set`, but the settings that you omit return to their defaults."""
         return decode(
             Queue, await self._call("PUT", path("/v1/queues/{}", name), checked_body(settings, QueueSettings))
         )
@@ -346,17 +368,15 @@ class AsyncQueues(Service):
         return decode(Queue, await self._call("GET", path("/v1/queues/{}", name)))
 
     async def _create_if_missing(self, name: str) -> None:
-        """Needs the `alter` permission only if the queue is missing, and never replaces its settings."""
+        """Needs the `alter` permission only if the queue is missing."""
         try:
             await self.get(name)
         except QueueNotFoundError:
-            only_if_missing = Policy(headers=(("if-none-match", "*"),))
-            with suppress(ConflictError):
-                await self._call("PUT", path("/v1/queues/{}", name), {}, only_if_missing)
+            await self.set(name)
 
-    def list(self, *, prefix: str | None = None) -> AsyncIterator[Queue]:
+    def list(self, *, prefix: str = OMITTED) -> AsyncIterator[Queue]:
         """Iterates over the queues."""
-        return self._transport.paginate(Queue, "queues", "/v1/queues", prefix=prefix)
+        return self._transport.paginate(Queue, "queues", "/v1/queues", **scope(prefix=prefix))
 
     async def delete(self, name: str) -> None:
         """Deletes a queue and all its jobs, or raises `QueueNotFoundError`."""
@@ -446,49 +466,52 @@ class AsyncJobs(FenceableService):
         """Returns a job with its result. Raises `NotFoundError` if it is unknown or past its retention."""
         return decode(Job, await self._call("GET", path("/v1/queues/{}/jobs/{}", queue, id)))
 
-    async def find(self, queue: str, deduplication_id: Key, *, name: str | None = None) -> Job | None:
+    async def find(self, queue: str, deduplication_id: Key, *, name: str = OMITTED) -> Job | None:
         """Returns the latest job with a deduplication ID and, if you pass one, a `name`, or else None."""
-        target = path("/v1/queues/{}/jobs", queue, deduplication_id=_lookup_key(deduplication_id), name=name)
+        filters = scope(deduplication_id=_lookup_key(deduplication_id), name=name)
+        target = path("/v1/queues/{}/jobs", queue, **filters)
         for job in (await self._call("GET", target))["jobs"]:
             with suppress(NotFoundError):
                 return await self.get(queue, job["id"])
         return None
 
     async def cancel_by_deduplication_id(
-        self, queue: str, deduplication_id: Key, *, name: str | None = None
+        self, queue: str, deduplication_id: Key, *, name: str = OMITTED
     ) -> bool:
         """Atomically cancels the unfinished jobs with a deduplication ID. Returns whether there were any.
 
         Without a `name`, it cancels the jobs of all names that have this ID.
         """
-        body = present(action="cancel", deduplication_id=_lookup_key(deduplication_id), name=name)
+        body = scope(action="cancel", deduplication_id=_lookup_key(deduplication_id), name=name)
         return bool((await self._call("POST", path("/v1/queues/{}/job-actions", queue), body))["changed"])
 
     def list(
         self,
         queue: str,
         *,
-        name: str | None = None,
-        state: JobState | None = None,
-        id: str | None = None,
-        search: str | None = None,
-        error_type: str | None = None,
-        error_fingerprint: str | None = None,
-        since: datetime | None = None,
-        until: datetime | None = None,
+        name: str = OMITTED,
+        state: JobState = OMITTED,
+        id: str = OMITTED,
+        search: str = OMITTED,
+        error_type: str = OMITTED,
+        error_fingerprint: str = OMITTED,
+        since: datetime = OMITTED,
+        until: datetime = OMITTED,
     ) -> AsyncIterator[ListedJob]:
         """Iterates over the jobs that match all filters, newest first.
 
         `search` is text in the payload, group, trace ID, last error or result. `since` and `until` bound
         the time of enqueueing.
         """
-        filters = present(name=name, state=state, id=id, search=search, error_type=error_type)
-        filters |= settings_body(present(since=since, until=until, error_fingerprint=error_fingerprint))
+        filters = scope(name=name, state=state, id=id, search=search, error_type=error_type)
+        filters |= settings_body(scope(since=since, until=until, error_fingerprint=error_fingerprint))
         return self._transport.paginate(ListedJob, "jobs", "/v1/queues/{}/jobs", queue, **filters)
 
-    async def errors(self, queue: str, *, name: str | None = None) -> JobErrors:
+    async def errors(self, queue: str, *, name: str = OMITTED) -> JobErrors:
         """Returns a queue's failed jobs, or those with one `name`, grouped by the class of their error."""
-        return decode(JobErrors, await self._call("GET", path("/v1/queues/{}/job-errors", queue, name=name)))
+        return decode(
+            JobErrors, await self._call("GET", path("/v1/queues/{}/job-errors", queue, **scope(name=name)))
+        )
 
     async def retry_many(
         self, queue: str, *, all: bool = False, dry_run: bool = False, **filters: Unpack[JobFilter]
@@ -530,11 +553,9 @@ class AsyncJobs(FenceableService):
         self, action: str, queue: str, filters: JobFilter, selects_all: bool, dry_run: bool
     ) -> BulkResult:
         """Runs the steps of a bulk action, each of which is atomic."""
-        body = checked_body(filters, JobFilter) | {"action": action, "dry_run": dry_run}
+        body = checked_body(scope(**filters), JobFilter) | {"action": action, "dry_run": dry_run}
         if not filters and selects_all is not True:
             raise InvalidRequestError(f'{action}_many needs a filter, such as name="mail", or all=True')
-        for name, value in filters.items():
-            require(value is not None, name, value, "a value, or omit it to select jobs with any value")
         total = BulkResult(0, 0)
         while True:
             step = await self._call("POST", path("/v1/queues/{}/job-actions", queue), body)
@@ -622,8 +643,13 @@ class AsyncRecords(Service):
 class AsyncSchedules(Service):
     """Cron schedules."""
 
-    async def set(self, name: str, **settings: Unpack[ScheduleSettings]) -> Schedule:
-        """Creates or replaces a schedule, such as `pattern="@daily", target={"queue": "mail"}`."""
+    async def set(self, name: str, **changes: Unpack[ScheduleChanges]) -> Schedule:
+        """Creates a schedule, or changes the given settings. A new one needs `pattern` and `target`."""
+        target = path("/v1/schedules/{}", name)
+        return decode(Schedule, await self._call("PATCH", target, checked_body(changes, ScheduleChanges)))
+
+    async def replace(self, name: str, **settings: Unpack[ScheduleSettings]) -> Schedule:
+        """Like `set`, but the settings that you omit return to their defaults."""
         return decode(
             Schedule,
             await self._call("PUT", path("/v1/schedules/{}", name), checked_body(settings, ScheduleSettings)),
@@ -633,9 +659,9 @@ class AsyncSchedules(Service):
         """Returns a schedule, or raises `NotFoundError`."""
         return decode(Schedule, await self._call("GET", path("/v1/schedules/{}", name)))
 
-    def list(self, *, prefix: str | None = None) -> AsyncIterator[Schedule]:
+    def list(self, *, prefix: str = OMITTED) -> AsyncIterator[Schedule]:
         """Iterates over the schedules."""
-        return self._transport.paginate(Schedule, "schedules", "/v1/schedules", prefix=prefix)
+        return self._transport.paginate(Schedule, "schedules", "/v1/schedules", **scope(prefix=prefix))
 
     async def delete(self, name: str) -> None:
         """Deletes a schedule. Raises `NotFoundError`, or `ConflictError` if other schedules depend on it."""
@@ -653,9 +679,9 @@ class AsyncSchedules(Service):
         """Starts a run now and returns its ID. Raises `ConflictError` if the overlap policy forbids it."""
         return str((await self._call("POST", path("/v1/schedules/{}/trigger", name)))["run_id"])
 
-    def runs(self, name: str | None = None, *, state: RunState | None = None) -> AsyncIterator[Run]:
+    def runs(self, name: str = OMITTED, *, state: RunState = OMITTED) -> AsyncIterator[Run]:
         """Iterates over the unfinished and recent runs of one schedule, or of all schedules."""
-        return self._transport.paginate(Run, "runs", "/v1/runs", schedule=name, state=state)
+        return self._transport.paginate(Run, "runs", "/v1/runs", **scope(schedule=name, state=state))
 
 
 class AsyncWebhooks(Service):
@@ -683,8 +709,13 @@ class AsyncWebhooks(Service):
             response = await self._call("POST", target, event_record(event), policy)
         return decode(SentEvent, {**response["records"][0], "id": event["id"]})
 
-    async def set(self, name: str, **settings: Unpack[WebhookSettings]) -> Webhook:
-        """Creates or replaces a webhook. Store the `secret` of a new webhook: it is returned only once."""
+    async def set(self, name: str, **changes: Unpack[WebhookChanges]) -> Webhook:
+        """Creates a webhook, or changes the given settings. Only a new webhook has its `secret`: store it."""
+        target = path("/v1/webhooks/{}", name)
+        return decode(Webhook, await self._call("PATCH", target, checked_body(changes, WebhookChanges)))
+
+    async def replace(self, name: str, **settings: Unpack[WebhookSettings]) -> Webhook:
+        """Like `set`, but the settings that you omit return to their defaults."""
         return decode(
             Webhook,
             await self._call("PUT", path("/v1/webhooks/{}", name), checked_body(settings, WebhookSettings)),
@@ -694,10 +725,10 @@ class AsyncWebhooks(Service):
         """Returns a webhook, or raises `NotFoundError`."""
         return decode(Webhook, await self._call("GET", path("/v1/webhooks/{}", name)))
 
-    def list(self, *, prefix: str | None = None, tenant: Key | None = None) -> AsyncIterator[Webhook]:
+    def list(self, *, prefix: str = OMITTED, tenant: Key = OMITTED) -> AsyncIterator[Webhook]:
         """Iterates over all webhooks, or those of one tenant."""
         return self._transport.paginate(
-            Webhook, "webhooks", "/v1/webhooks", prefix=prefix, tenant=as_text(tenant)
+            Webhook, "webhooks", "/v1/webhooks", **scope(prefix=prefix, tenant=as_text(tenant))
         )
 
     async def delete(self, name: str) -> None:
@@ -721,20 +752,24 @@ class AsyncWebhooks(Service):
         )
 
     def attempts(
-        self, name: str, *, state: str | None = None, message: str | None = None
+        self, name: str, *, state: str = OMITTED, message: str = OMITTED
     ) -> AsyncIterator[WebhookAttempt]:
         """Iterates over a webhook's delivery log. `state` is a filter, such as "failed"."""
         return self._transport.paginate(
-            WebhookAttempt, "attempts", "/v1/webhooks/{}/attempts", name, state=state, message=message
+            WebhookAttempt,
+            "attempts",
+            "/v1/webhooks/{}/attempts",
+            name,
+            **scope(state=state, message=message),
         )
 
     async def replay(self, name: str, **selection: Unpack[ReplaySelection]) -> int:
         """Delivers past records to a webhook again, and returns the number of offsets selected."""
-        body = checked_body(selection, ReplaySelection)
+        body = checked_body(scope(**selection), ReplaySelection)
         return int((await self._call("POST", path("/v1/webhooks/{}/replay", name), body))["offsets"])
 
     def tenant_attempts(
-        self, tenant: Key, *, state: str | None = None, message: str | None = None
+        self, tenant: Key, *, state: str = OMITTED, message: str = OMITTED
     ) -> AsyncIterator[WebhookAttempt]:
         """Iterates over the delivery logs of a tenant's webhooks, newest first. `message` is an event ID."""
         return self._transport.paginate(
@@ -742,8 +777,7 @@ class AsyncWebhooks(Service):
             "attempts",
             "/v1/tenants/{}/attempts",
             as_text(tenant),
-            state=state,
-            message=message,
+            **scope(state=state, message=message),
         )
 
     async def create_portal_link(self, tenant: Key, **settings: Unpack[PortalLinkSettings]) -> PortalLink:
@@ -754,7 +788,7 @@ class AsyncWebhooks(Service):
             await self._call("POST", target, checked_body(settings, PortalLinkSettings), Policy("freely")),
         )
 
-    async def revoke_portal_links(self, tenant: Key, id: str | None = None) -> None:
+    async def revoke_portal_links(self, tenant: Key, id: str = OMITTED) -> None:
         """Revokes the portal link with this ID, or without an ID all links of the tenant."""
         links = path("/v1/tenants/{}/portal-links", as_text(tenant))
-        await self._call("DELETE", links if id is None else links + path("/{}", id))
+        await self._call("DELETE", links if id is OMITTED else links + path("/{}", id))

@@ -151,6 +151,7 @@ class Limits(_Blocking[AsyncLimits]):
     """Rate limits. A `domain` is a namespace of limits. Default: "default"."""
 
     set = _blocking(AsyncLimits.set)
+    replace = _blocking(AsyncLimits.replace)
     get = _blocking(AsyncLimits.get)
     list = _iterating(AsyncLimits.list)
     delete = _blocking(AsyncLimits.delete)
@@ -182,6 +183,7 @@ class Queues(_Blocking[AsyncQueues]):
     """Job queues."""
 
     set = _blocking(AsyncQueues.set)
+    replace = _blocking(AsyncQueues.replace)
     get = _blocking(AsyncQueues.get)
     list = _iterating(AsyncQueues.list)
     delete = _blocking(AsyncQueues.delete)
@@ -199,6 +201,7 @@ class Schedules(_Blocking[AsyncSchedules]):
     """Cron schedules."""
 
     set = _blocking(AsyncSchedules.set)
+    replace = _blocking(AsyncSchedules.replace)
     get = _blocking(AsyncSchedules.get)
     list = _iterating(AsyncSchedules.list)
     delete = _blocking(AsyncSchedules.delete)
@@ -213,6 +216,7 @@ class Webhooks(_Blocking[AsyncWebhooks]):
 
     send = _blocking(AsyncWebhooks.send)
     set = _blocking(AsyncWebhooks.set)
+    replace = _blocking(AsyncWebhooks.replace)
     get = _blocking(AsyncWebhooks.get)
     list = _iterating(AsyncWebhooks.list)
     delete = _blocking(AsyncWebhooks.delete)

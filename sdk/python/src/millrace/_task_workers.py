@@ -2,7 +2,7 @@
 
 import inspect
 from collections import defaultdict
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Any
@@ -76,6 +76,16 @@ def _handler(task: AnyTask, pool: Pool) -> AsyncHandler:
     return with_async_connections(run) if task._is_async or hooks._async else run
 
 
+def _includes(stored: Mapping[str, Any], declared: Mapping[str, Any]) -> bool:
+    """Returns whether a stored schedule has the declared settings. An operator may have added others."""
+    return all(
+        _includes(stored.get(name, {}), value)
+        if name in ("target", "retry", "misfire")
+        else stored.get(name) == value
+        for name, value in declared.items()
+    )
+
+
 async def _declare(tasks: list[AnyTask]) -> None:
     """Creates the tasks' queue and saves their schedules. Only a change needs the `alter` permission."""
     await tasks[0]._create_queue()
@@ -83,7 +93,7 @@ async def _declare(tasks: list[AnyTask]) -> None:
     for task in tasks:
         for name, settings in task._schedules:
             with suppress(NotFoundError):
-                if (await schedules.get(name)).settings == settings:
+                if _includes((await schedules.get(name)).settings, settings):
                     continue
             try:
                 await schedules.set(name, **settings)

@@ -32,7 +32,7 @@ from .errors import (
     QueueNotFoundError,
 )
 from .models import EnqueuedJob, NewJob
-from .settings import Duration, Key, ScheduleOptions, ScheduleSettings, ScheduleTarget
+from .settings import Duration, Key, ScheduleChanges, ScheduleOptionChanges, ScheduleTarget
 
 DEFAULT_QUEUE = "default"
 # From Python 3.14, a signature evaluates the hints, which fails for those under TYPE_CHECKING.
@@ -93,7 +93,7 @@ class Task(Generic[P, R]):
         self._signature = inspect.signature(function, **_LAZY_HINTS)
         self._job_options = options
         self._keys: JsonObject = {}
-        self._schedules: list[tuple[str, ScheduleSettings]] = []
+        self._schedules: list[tuple[str, ScheduleChanges]] = []
 
     def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
         return self._function(*args, **kwargs)
@@ -188,7 +188,7 @@ class Task(Generic[P, R]):
         name: str,
         pattern: str | timedelta = "",  # Required. The default lets Celery's `schedule=` reach the check.
         kwargs: Mapping[str, object] | None = None,
-        **options: Unpack[ScheduleOptions],
+        **options: Unpack[ScheduleOptionChanges],
     ) -> None:
         """Declares a periodic call, by a cron pattern or an interval. Sends no request.
 
@@ -196,7 +196,7 @@ class Task(Generic[P, R]):
         """
         if problems := "; ".join(_schedule_problems(name, pattern, options)):
             raise InvalidRequestError(f"invalid schedule {name!r}: {problems}")
-        check_names(options, ScheduleOptions)
+        check_names(options, ScheduleOptionChanges)
         if isinstance(pattern, timedelta):
             pattern = f"@every {milliseconds(pattern) / 1000:.15g}s"
         job = (

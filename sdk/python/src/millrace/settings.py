@@ -30,10 +30,17 @@ Algorithm = Literal[
 ]
 
 
-class LimitSettings(TypedDict, total=False):
-    """A rate limit. `window`, `lease` and `sync` are durations such as "1m"."""
+class Changes(TypedDict, total=False):
+    """The base of the arguments of `set`, which keeps the settings that you omit."""
 
-    limit: Required[int]
+    unset: Sequence[str]
+    """The settings that return to their defaults, by name or by a path such as "retry.attempts"."""
+
+
+class LimitSettings(TypedDict, total=False):
+    """A rate limit, which needs `limit`. `window`, `lease` and `sync` are durations such as "1m"."""
+
+    limit: int
     window: str
     algorithm: Algorithm
     zone: str
@@ -51,6 +58,10 @@ class LimitSettings(TypedDict, total=False):
     sync: str
     envoy: Mapping[str, Any]
     keys: int
+
+
+class LimitChanges(LimitSettings, Changes):
+    pass
 
 
 class Retry(TypedDict, total=False):
@@ -92,6 +103,10 @@ class QueueSettings(TypedDict, total=False):
     """The maximum number of failed jobs to keep. Default: no limit."""
     deduplication_window_ms: int | timedelta
     """How long after enqueueing a deduplication ID stays in use, even if its job has finished. Default: 0."""
+
+
+class QueueChanges(QueueSettings, Changes):
+    pass
 
 
 class JobFilter(TypedDict, total=False):
@@ -156,6 +171,15 @@ class ScheduleSettings(ScheduleOptions):
     target: ScheduleTarget
 
 
+class ScheduleOptionChanges(ScheduleOptions, Changes):
+    pass
+
+
+class ScheduleChanges(ScheduleOptionChanges, total=False):
+    pattern: str
+    target: ScheduleTarget
+
+
 class WebhookRetry(TypedDict, total=False):
     """The delays between a webhook's delivery attempts."""
 
@@ -165,11 +189,12 @@ class WebhookRetry(TypedDict, total=False):
 
 
 class WebhookSettings(TypedDict, total=False):
-    """A webhook, which delivers the records of `topics` to `url`."""
+    """A webhook, which delivers the records of `topics` to `url`. It needs both."""
 
-    url: Required[str]
-    topics: Required[Sequence[str]]
+    url: str
+    topics: Sequence[str]
     tenant: Key
+    all_tenants: bool
     status_topic: str
     description: str
     starts_at: Literal["latest", "earliest"]
@@ -194,6 +219,10 @@ class WebhookSettings(TypedDict, total=False):
     disable_after_ms: int | timedelta | None
     tls: Mapping[str, Any]
     secret: str
+
+
+class WebhookChanges(WebhookSettings, Changes):
+    pass
 
 
 class PortalLinkSettings(TypedDict, total=False):

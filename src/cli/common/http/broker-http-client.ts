@@ -64,6 +64,7 @@ export class BrokerHttpClient implements HttpClient {
   readonly #json = this.#createClient()
   readonly GET: HttpClient['GET'] = this.#json.GET
   readonly PUT: HttpClient['PUT'] = this.#json.PUT
+  readonly PATCH: HttpClient['PATCH'] = this.#json.PATCH
   readonly POST: HttpClient['POST'] = this.#json.POST
   readonly DELETE: HttpClient['DELETE'] = this.#json.DELETE
   readonly #config: CommandConfig

@@ -1,5 +1,6 @@
 import type { RequestInput } from '../../../../sdk/javascript/src/http-client.ts'
 import { parseObject } from '../../../../sdk/javascript/src/transport/encoding.ts'
+import { mergeSettings } from '../../../endpoint/merge-settings.ts'
 import { CliError, EXIT_USAGE, usageError } from '../cli-error.ts'
 import type { CliCommand } from '../command-runner.ts'
 import { readInputFile } from '../io/read-file.ts'
@@ -8,8 +9,6 @@ import { hasHttpStatus, nullIfNotFound } from './broker-http-error.ts'
 
 /** How often a command reads and writes a definition that other clients keep changing. */
 const ATTEMPTS_MAX = 5
-/** The fields that group several settings. Any other object, such as a payload, is one value. */
-const GROUPS = new Set(['retry', 'rate_limit', 'group_rate_limit', 'misfire', 'target'])
 /** The fields that `describe` prints, but that are not settings. */
 const READ_ONLY_FIELDS = ['id', 'name', 'counts', 'state', 'status', 'owner', 'blocked_reason', 'secrets']
 
@@ -51,8 +50,8 @@ export function withDefinitionOptions(command: CliCommand): CliCommand {
 }
 
 /**
- * Implements a `set` command: creates a resource, or changes only the given settings of it. The HTTP API replaces
- * whole definitions, so this function reads the definition first. It does not validate the result.
+ * Implements a `set` command: creates a resource, or changes only the given settings of it. Flags are checked
+ * against the stored settings, so this function reads the definition first. It does not validate the result.
  */
 export async function saveDefinition<Definition, Result>(
   { unset = [], replace, file }: DefinitionOptions,
@@ -67,7 +66,7 @@ export async function saveDefinition<Definition, Result>(
         )
     for (const path of resource.superseded ?? []) removeField(base, path)
     const changes = resource.changes(base as Partial<Definition>)
-    return resource.write(merge(base, changes as Fields) as Definition, precondition)
+    return resource.write(mergeSettings(base, changes as Fields) as Definition, precondition)
   }
   if (file !== undefined) return write(await readDefinitionFile(file), {})
   if (replace) return write({}, {})
@@ -86,13 +85,6 @@ export async function saveDefinition<Definition, Result>(
       if (!hasHttpStatus(error, 412) || attempt === ATTEMPTS_MAX) throw error
     }
   }
-}
-
-function merge(base: unknown, changes: Fields): Fields {
-  const merged = { ...(base as Fields | undefined) }
-  for (const [name, value] of Object.entries(changes))
-    if (value !== undefined) merged[name] = GROUPS.has(name) ? merge(merged[name], value as Fields) : value
-  return merged
 }
 
 /** Deletes the field at a dotted path, and returns whether it existed. */

@@ -68,9 +68,13 @@ function saveCommand(texts: Texts, definition: NewWebhook, replace: boolean): st
     tls: tls && { ...tls, key: tls.key && REDACTED },
     secret: secret && REDACTED,
   }
-  const flags = flagsOf(WEBHOOK_FIELDS, texts, definition)
+  const flags = flagsOf(WEBHOOK_FIELDS, { ...texts, all_tenants: '' }, definition)
+  const scope = {
+    'all-tenants': definition.all_tenants === true,
+    'no-all-tenants': definition.all_tenants === false,
+  }
   const command = flags
-    ? cliCommand('webhook set', [texts['id']!, redacted.url], { ...flags, url: null, replace })
+    ? cliCommand('webhook set', [texts['id']!, redacted.url], { ...flags, ...scope, url: null, replace })
     : pipeJson(redacted, cliCommand('webhook set', [texts['id']!], { file: '/dev/stdin' }))
   return command.includes(REDACTED) ? `# Replace ${REDACTED} to set a new credential\n${command}` : command
 }

@@ -36,6 +36,14 @@ export const BASIC_FIELDS: FieldRows = [
       flag: 'tenant',
       hint: 'Receives only records with this tenant header.',
     },
+    {
+      path: 'all_tenants',
+      label: 'Events of customers',
+      codec: JSON_VALUE,
+      options: { '': 'Default', false: 'Do not deliver', true: 'Deliver those of all customers' },
+      when: ({ tenant }) => tenant === '',
+      hint: 'By default, a new webhook gets no record that has a tenant header.',
+    },
   ],
 ]
 

@@ -80,10 +80,17 @@ export const JOB_ROUTE_DOCS = {
     },
   },
   putQueue: {
-    summary: 'Create or update a job queue',
+    summary: 'Create or replace a job queue',
     description:
       'Creates a job queue, or replaces all its settings and keeps its jobs. To set a dead-letter topic, you also need `write` on that topic and `read` on the queue.',
     responses: { 200: 'The queue was updated.', 201: 'The queue was created.' },
+    example: { parameters: OF_QUEUE, request: SETTINGS, response: QUEUE },
+  },
+  patchQueue: {
+    summary: 'Create a job queue, or change some of its settings',
+    description:
+      'Settings that you omit keep their values. Without settings, the request only creates a missing queue.',
+    responses: { 200: 'The job queue existed.', 201: 'The job queue was created.' },
     example: { parameters: OF_QUEUE, request: SETTINGS, response: QUEUE },
   },
   deleteQueue: {

@@ -28,6 +28,7 @@ export function queueRoutes(queues: QueueFacade): readonly HttpRoute[] {
     getQueue: crud.get,
     getQueueActivity,
     putQueue: { ...crud.put, isBodyOptional: true },
+    patchQueue: { ...crud.patch, isBodyOptional: true },
     deleteQueue: crud.delete,
     pauseQueue: pauseRoute('pause'),
     resumeQueue: pauseRoute('resume'),
@@ -53,13 +54,15 @@ const access = resourceAccess('queue', 'queue', { parameters: { queue: QUEUE_NAM
 const crud = defineCrudRoutes('/v1/queues/:queue', {
   access,
   body: QUEUE_SETTINGS_SCHEMA,
+  changesTitle: 'QueueChanges',
   schema: QUEUE_SCHEMA,
   async read(request, queues: QueueFacade) {
     const { state } = await queues.query({ kind: 'show-queue', ...request.parameters }, 'queue', request)
+    const ownership = { field: 'dead_letter', owner: state.owner }
     // The version does not cover the counts.
-    return { json: queueJson(state), version: state.version, isAlwaysSent: true }
+    return { json: queueJson(state), version: state.version, ownership, isAlwaysSent: true }
   },
-  async save(request, queues) {
+  async save(request, queues, kept) {
     const { queue } = request.parameters
     const {
       name: _name,
@@ -70,7 +73,9 @@ const crud = defineCrudRoutes('/v1/queues/:queue', {
       ...settings
     } = request.body
     validateRateLimits(settings)
-    const owner = queues.port.authorize(request, queueOwnerPermissions({ name: queue, settings }))
+    const owner = kept
+      ? kept.owner
+      : queues.port.authorize(request, queueOwnerPermissions({ name: queue, settings }))
     const command = { kind: 'put-queue', queue, settings, owner, ...parseVersionCondition(request) } as const
     const { state, isNew } = await queues.submit(command, 'queue', request)
     return { json: queueJson(state), version: state.version, isNew }

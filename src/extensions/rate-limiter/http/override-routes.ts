@@ -10,6 +10,7 @@ import {
   arrayOf,
   exactObject,
   integer,
+  type JsonOf,
   NEXT_PAGE_SCHEMA,
   nonNegativeInteger,
   object,
@@ -47,6 +48,19 @@ const DEFINITION_SCHEMA = exactObject('LimitOverrideDefinition', {
       ...LIMIT_DURATION_SCHEMA,
       description: 'The duration after which the override is deleted, such as `7d`. Default: never.',
     },
+  },
+  required: ['limit'],
+})
+
+const OPTIONAL_FIELDS = ['burst', 'expires_in'] as const
+
+const CHANGES_SCHEMA = exactObject('LimitOverrideChanges', {
+  description: 'The settings of an override to change. All others keep their values.',
+  properties: {
+    ...DEFINITION_SCHEMA.properties,
+    unset: arrayOf({ type: 'string', enum: OPTIONAL_FIELDS }, 'The settings that return to their defaults.', {
+      maxItems: 100,
+    }),
   },
   required: ['limit'],
 })
@@ -102,19 +116,42 @@ const putLimitOverride = defineRoute('PUT', '/v1/limits/:name/overrides/:key', {
   ...keyAccess('alter'),
   body: DEFINITION_SCHEMA,
   responseSchemas: { 200: OVERRIDE_SCHEMA, 201: OVERRIDE_SCHEMA },
-  async handle(request, port: Port) {
-    const { limit, burst, expires_in: duration } = request.body
-    // Clients normalize such paths, so a request to delete the override would delete the limit.
-    if (['', '.', '..'].includes(request.parameters.key))
-      return limiterProblem('bad-request', 'the empty key and the keys "." and ".." cannot have an override')
-    const durationMs = parseLimitDurationMs(duration)
-    if (duration !== undefined && durationMs === null)
-      return limiterProblem('bad-request', `expires_in must ${DURATION_REQUIREMENT}`)
-    const command = { kind: 'set-override', ...request.parameters, limit, burst, durationMs } as const
-    const { overrides, isNew } = await submit(port, request, command)
-    return jsonResponse(isNew ? 201 : 200, overrideBody(overrides[0]!))
-  },
+  handle: (request, port: Port) => save(port, request, []),
 })
+
+const patchLimitOverride = defineRoute('PATCH', '/v1/limits/:name/overrides/:key', {
+  ...keyAccess('alter'),
+  body: CHANGES_SCHEMA,
+  responseSchemas: { 200: OVERRIDE_SCHEMA, 201: OVERRIDE_SCHEMA },
+  handle: (request, port: Port) =>
+    save(
+      port,
+      request,
+      OPTIONAL_FIELDS.filter((field) => !request.body.unset?.includes(field)),
+    ),
+})
+
+/** Saves an override. The `kept` fields have their stored values unless the request has them. */
+async function save(
+  port: Port,
+  request: DomainRequest & {
+    readonly parameters: { readonly name: string; readonly key: string }
+    readonly body: JsonOf<typeof DEFINITION_SCHEMA>
+  },
+  kept: readonly (typeof OPTIONAL_FIELDS)[number][],
+) {
+  const { limit, burst, expires_in: duration } = request.body
+  const { name, key } = request.parameters
+  // Clients normalize such paths, so a request to delete the override would delete the limit.
+  if (['', '.', '..'].includes(key))
+    return limiterProblem('bad-request', 'the empty key and the keys "." and ".." cannot have an override')
+  const durationMs = parseLimitDurationMs(duration)
+  if (duration !== undefined && durationMs === null)
+    return limiterProblem('bad-request', `expires_in must ${DURATION_REQUIREMENT}`)
+  const command = { kind: 'set-override', name, key, limit, burst, durationMs, kept } as const
+  const { overrides, isNew } = await submit(port, request, command)
+  return jsonResponse(isNew ? 201 : 200, overrideBody(overrides[0]!))
+}
 
 const deleteLimitOverride = defineRoute('DELETE', '/v1/limits/:name/overrides/:key', {
   // Deleting an override can raise a key's limit, so it needs the same permission as saving one.
@@ -127,7 +164,12 @@ const deleteLimitOverride = defineRoute('DELETE', '/v1/limits/:name/overrides/:k
 })
 
 /** The routes that list, save and delete the overrides of a rate limit, by operation ID. */
-export const OVERRIDE_ROUTES = { listLimitOverrides, putLimitOverride, deleteLimitOverride }
+export const OVERRIDE_ROUTES = {
+  listLimitOverrides,
+  putLimitOverride,
+  patchLimitOverride,
+  deleteLimitOverride,
+}
 
 function overrideBody({ key, limit, burst, expiresAtMs }: LimitOverride) {
   return { key, limit, burst, expires_at_ms: expiresAtMs }

@@ -51,6 +51,13 @@ export const LIMITER_ROUTE_DOCS = {
     responses: { 200: 'The rate limit was replaced.', 201: 'The rate limit was created.' },
     example: { parameters: EXAMPLE_NAME, request: { limit: 3, window: '1m' }, response: EXAMPLE_RULE },
   },
+  patchLimit: {
+    summary: 'Create a rate limit, or change some of its settings',
+    description:
+      'Settings that you omit keep their values. Those that do not apply to a new algorithm are removed. A new rate limit needs `limit` and its duration.',
+    responses: { 200: 'The rate limit existed.', 201: 'The rate limit was created.' },
+    example: { parameters: EXAMPLE_NAME, request: { limit: 3 }, response: EXAMPLE_RULE },
+  },
   deleteLimit: {
     summary: 'Delete a rate limit',
     description: 'Deletes a rate limit, its overrides and its recorded usage.',
@@ -88,6 +95,13 @@ export const LIMITER_ROUTE_DOCS = {
       request: { limit: 10, expires_in: '7d' },
       response: EXAMPLE_OVERRIDE,
     },
+  },
+  patchLimitOverride: {
+    summary: 'Create an override, or change some of its settings',
+    description:
+      'Like `putLimitOverride`, but an existing override keeps its `burst` and its expiry unless you set or unset them.',
+    responses: { 200: 'The override existed.', 201: 'The override was created.' },
+    example: { parameters: EXAMPLE_KEY, request: { limit: 10 }, response: EXAMPLE_OVERRIDE },
   },
   deleteLimitOverride: {
     summary: 'Delete the override of one key',

@@ -45,8 +45,17 @@ const TOP_KEYS_MAX = 400
 
 /** Returns the HTTP routes that manage and check rate limits. See docs/guides/rate-limiting.md. */
 export function limiterRoutes(port: Port, limits: LimitChecker): readonly HttpRoute[] {
-  const { get: getLimit, put: putLimit, delete: deleteLimit } = crud
-  const routes = { listLimits, getLimit, putLimit, deleteLimit, getTopKeys, watchLimits, listLimitDomains }
+  const { get: getLimit, put: putLimit, patch: patchLimit, delete: deleteLimit } = crud
+  const routes = {
+    listLimits,
+    getLimit,
+    putLimit,
+    patchLimit,
+    deleteLimit,
+    getTopKeys,
+    watchLimits,
+    listLimitDomains,
+  }
   return [
     ...bindRoutes('Limits', LIMITER_ROUTE_DOCS, port, {
       ...routes,
@@ -109,19 +118,21 @@ const crud = defineCrudRoutes('/v1/limits/:name', {
   access: (operation: Operation) => ({ ...domainAccess(operation), parameters: LIMIT_NAME_PARAMETER }),
   body: LIMIT_DEFINITION_SCHEMA,
   schema: LIMIT_WITH_COUNTS_SCHEMA,
+  changesTitle: 'LimitChanges',
   savedSchema: LIMIT_SCHEMA,
   async read(request, port: Port) {
     const { name } = request.parameters
     const state =
       statesOf(await readAllPartitions(port, request, { kind: 'list', name }))[0] ??
       failWith(limitNotFound(name))
-    return { json: stateBody(state), version: ruleVersion(state.rule) }
+    const ownership = { field: 'events', owner: state.owner }
+    return { json: stateBody(state), version: ruleVersion(state.rule), ownership }
   },
-  async save(request, port) {
+  async save(request, port, kept) {
     const rule = parseLimitRule(request.parameters.name, request.body)
     if (typeof rule === 'string') failWith(limiterProblem('bad-request', rule))
     const { domain } = request.query
-    const owner = port.authorize(request, limitOwnerPermissions(domain, rule))
+    const owner = kept ? kept.owner : port.authorize(request, limitOwnerPermissions(domain, rule))
     const command = { kind: 'set', rule, owner } as const
     // Other partitions have their own memory and overrides, so they may reject what the home partition accepts.
     if (await isPartitionedByKey(port, domain))

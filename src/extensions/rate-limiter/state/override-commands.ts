@@ -20,6 +20,8 @@ export type OverrideCommand = { readonly name: string } & (
 interface SetOverride extends Omit<LimitOverride, 'expiresAtMs'> {
   readonly kind: 'set-override'
   readonly durationMs: number | null
+  /** The settings that keep their stored values if the command has none. */
+  readonly kept?: readonly ('burst' | 'expires_in')[]
 }
 
 /** Each event carries the key's usage, converted to the size that applies from then on. */
@@ -60,7 +62,7 @@ export function decideOverrideCommand(
     return existing === undefined
       ? { reply: { notFound: `rate limit ${command.name} has no override for the key ${command.key}` } }
       : { reply: { overrides: [existing.definition] }, event: overrideDeletion(limit, command.key, nowMs) }
-  const override = definitionOf(command, wallMs)
+  const override = definitionOf(command, existing?.definition, wallMs)
   const invalid =
     command.name === THROTTLE_RULE.name
       ? 'CL.THROTTLE takes its limit from the arguments of each call, so it cannot have overrides'
@@ -80,9 +82,22 @@ export function decideOverrideCommand(
   return { reply, event: { kind: 'override', override, cells } }
 }
 
-function definitionOf({ key, limit, burst, durationMs }: SetOverride, wallMs: number): LimitOverride {
-  const expiry = durationMs === null ? {} : { expiresAtMs: Math.ceil(wallMs) + durationMs }
-  return { key, limit, ...(burst !== undefined && { burst }), ...expiry }
+function definitionOf(
+  command: SetOverride,
+  stored: LimitOverride | undefined,
+  wallMs: number,
+): LimitOverride {
+  const { key, limit, durationMs, kept = [] } = command
+  const isExpired = stored?.expiresAtMs !== undefined && stored.expiresAtMs <= wallMs
+  const keptOf = (field: (typeof kept)[number]) => (kept.includes(field) && !isExpired ? stored : undefined)
+  const burst = command.burst ?? keptOf('burst')?.burst
+  const expiresAtMs = durationMs === null ? keptOf('expires_in')?.expiresAtMs : Math.ceil(wallMs) + durationMs
+  return {
+    key,
+    limit,
+    ...(burst !== undefined && { burst }),
+    ...(expiresAtMs !== undefined && { expiresAtMs }),
+  }
 }
 
 function countOverrides(limits: ReadonlyLimits<Limit>): number {

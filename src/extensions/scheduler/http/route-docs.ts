@@ -61,6 +61,13 @@ export const SCHEDULER_ROUTE_DOCS = {
     responses: { 200: 'The schedule was replaced.', 201: 'The schedule was created.' },
     example: { parameters: { id: 'report' }, request: DEFINITION, response: SCHEDULE },
   },
+  patchSchedule: {
+    summary: 'Create a schedule, or change some of its settings',
+    description:
+      'Settings that you omit keep their values. A change between a queue and another kind of target replaces the whole target. A new schedule needs `pattern` and `target`.',
+    responses: { 200: 'The schedule existed.', 201: 'The schedule was created.' },
+    example: { parameters: { id: 'report' }, request: DEFINITION, response: SCHEDULE },
+  },
   deleteSchedule: {
     summary: 'Delete a schedule',
     description:

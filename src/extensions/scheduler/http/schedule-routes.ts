@@ -61,6 +61,7 @@ export function scheduleRoutes(schedules: SchedulerFacade): readonly HttpRoute[]
     putSchedules: { ...putSchedules, warmUp: loadLocales },
     getSchedule: crud.get,
     putSchedule: { ...crud.put, warmUp: loadLocales },
+    patchSchedule: { ...crud.patch, warmUp: loadLocales },
     deleteSchedule: crud.delete,
     previewSchedule,
     previewCron: { ...previewCron, warmUp: loadLocales },
@@ -125,6 +126,7 @@ const putSchedules = defineRoute('POST', '/v1/schedules', {
 const crud = defineCrudRoutes('/v1/schedules/:id', {
   access: scheduleAccess,
   body: NEW_SCHEDULE_SCHEMA,
+  changesTitle: 'ScheduleChanges',
   schema: SCHEDULE_SCHEMA,
   async read(request, schedules: SchedulerFacade) {
     const { id } = request.parameters

@@ -77,8 +77,11 @@ export const RECORD_FILTER_FIELDS = {
   tenant: {
     ...TENANT_SCHEMA,
     description:
-      'The customer that the webhook belongs to. It then delivers only records whose `tenant` header has this value, reaches only public addresses, and appears in the portal of that tenant. You cannot change it later. Default: none, and the webhook gets the records of all tenants.',
+      'The customer that the webhook belongs to. It then delivers only records whose `tenant` header has this value, reaches only public addresses, and appears in the portal of that tenant. You cannot change it later. Default: none.',
   },
+  all_tenants: boolean(
+    'If true, a webhook without a `tenant` also gets the records that have a `tenant` header. A `filter` condition on that header selects some of them instead. Default: false. A webhook that is older than this field omits it, and gets all records until you set it.',
+  ),
   event_types: arrayOf(
     { type: 'string', minLength: 1, maxLength: TEXT_LENGTH_MAX },
     'The webhook delivers only these event types, such as `invoice.paid` or `invoice.*`. The type comes from the `event-type` or `ce_type` record header, or else from the `type` field of the JSON value. Default: all records.',
@@ -87,7 +90,7 @@ export const RECORD_FILTER_FIELDS = {
   filter: arrayOf(
     FILTER_CONDITION_SCHEMA,
     'The webhook delivers only records that match all of these conditions. Default: all records.',
-    { maxItems: CONDITIONS_MAX },
+    { minItems: 1, maxItems: CONDITIONS_MAX },
   ),
   projection: {
     type: 'object',

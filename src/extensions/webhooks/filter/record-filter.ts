@@ -5,6 +5,7 @@ import { WEBHOOK_CALLS_TOPIC } from '../../../model/formats/scheduled-webhook-re
 import type { SourceRecord } from '../../../state-machine/service/service-machine.ts'
 import { FILTER_CONDITION_SCHEMA, type RECORD_FILTER_FIELDS, TENANT_HEADER } from './filter-schemas.ts'
 import { ParsedRecord } from './parsed-record.ts'
+import { excludesTenants } from './tenant-scope.ts'
 
 /**
  * Selects the records that a webhook receives and the fields that are sent. Default: all records, unchanged.
@@ -42,16 +43,20 @@ export class RecordFilter {
    */
   readonly headerKey: HeaderKey | null
   readonly #tenant: string | undefined
+  /** If true, the tenant header of a record must equal `#tenant`, even if that is undefined. */
+  readonly #isScoped: boolean
   readonly #predicates: RecordPredicate[]
   readonly #projection: Projection | null
 
   private constructor(
-    tenant: string | undefined,
+    settings: RecordFilterSettings,
     predicates: RecordPredicate[],
     headerKey: HeaderKey | null,
     projection: Projection | null,
   ) {
+    const { tenant } = settings
     this.#tenant = tenant
+    this.#isScoped = tenant !== undefined || excludesTenants(settings)
     this.#predicates = predicates
     this.headerKey = tenant === undefined ? headerKey : { name: TENANT_HEADER, values: [tenant] }
     this.#projection = projection
@@ -62,7 +67,7 @@ export class RecordFilter {
    * they are invalid.
    */
   static compile(settings: RecordFilterSettings): RecordFilter | string {
-    const { tenant, event_types: types, filter = [], projection } = settings
+    const { event_types: types, filter = [], projection } = settings
     const predicates: RecordPredicate[] = []
     for (const condition of filter) {
       const predicate = compileCondition(condition)
@@ -78,7 +83,7 @@ export class RecordFilter {
     const compiled = projection === undefined ? null : compileProjection(projection)
     return typeof compiled === 'string'
       ? compiled
-      : new RecordFilter(tenant, predicates, headerKeyOf(filter), compiled)
+      : new RecordFilter(settings, predicates, headerKeyOf(filter), compiled)
   }
 
   matches(record: ParsedRecord): boolean {
@@ -94,7 +99,7 @@ export class RecordFilter {
    * history refers to another record once its topic is recreated. A schedule's call has no tenant.
    */
   isForeign(record: Pick<SourceRecord, 'topic' | 'headers' | 'value'>): boolean {
-    if (this.#tenant === undefined || record.topic === WEBHOOK_CALLS_TOPIC) return false
+    if (!this.#isScoped || record.topic === WEBHOOK_CALLS_TOPIC) return false
     return new ParsedRecord(record).header(TENANT_HEADER) !== this.#tenant
   }
 

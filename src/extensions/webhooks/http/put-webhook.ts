@@ -11,6 +11,7 @@ import {
   restoreRedactedCredentials,
 } from '../credentials.ts'
 import type { WebhookDefinition } from '../definition.ts'
+import { toStoredScope } from '../filter/tenant-scope.ts'
 import { formatSigningSecret, validateSigningSecret } from '../message/signing-secret.ts'
 import { putWebhookPermission, webhookOwnerPermissions } from '../permissions.ts'
 import type { Webhook, WebhookChange } from '../state/commands.ts'
@@ -115,11 +116,16 @@ function resolveInput(
   cipher: WebhookCipher,
 ): { readonly definition: WebhookDefinition; readonly secret: string | null } {
   const definition = restoreRedactedCredentials(
-    definitionFromInput(input),
+    toStoredScope(definitionFromInput(input), previous?.definition),
     previous?.definition ?? null,
     (stored, field) => cipher.decryptCredential(previous!, stored, field),
   )
   if (typeof definition === 'string') throw badRequest(definition)
+  if (input.tenant !== undefined && input.all_tenants === true)
+    throw badRequest('a webhook cannot have both tenant and all_tenants')
+  // A stored definition may have an empty prefix, so the schema allows it.
+  if (input.filter?.some(({ prefix }) => prefix === ''))
+    throw badRequest('the prefix of a webhook filter condition is empty, which would match every value')
   const [stored] = previous?.secrets ?? []
   if (input.secret === REDACTED && stored === undefined)
     throw badRequest(

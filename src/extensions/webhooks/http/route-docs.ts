@@ -79,6 +79,13 @@ export const WEBHOOK_ROUTE_DOCS = {
     },
     example: { parameters, request: DEFINITION, response: CREATED },
   },
+  patchWebhook: {
+    summary: 'Create a webhook, or change some of its settings',
+    description:
+      'Settings that you omit keep their values. If the origin of the URL changes, you must send or unset the stored `headers` and `tls`. A new webhook needs `url` and `topics`, and only its response has the signing secret.',
+    responses: { 200: 'The webhook existed.', 201: 'The webhook was created.' },
+    example: { parameters, request: DEFINITION, response: CREATED },
+  },
   deleteWebhook: {
     summary: 'Delete a webhook',
     description:

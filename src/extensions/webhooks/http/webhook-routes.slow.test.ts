@@ -24,6 +24,41 @@ const shop = (overrides: object = {}) => ({
 const ACTIVE_STATE = { status: 'active', reason: null, since: null, failing_since: null }
 
 describe('webhook HTTP API', () => {
+  it('keeps the settings that a PATCH omits, but sends no credential to another origin', async () => {
+    const headers = { authorization: 'Bearer secret' }
+    const created = await request('PATCH', '/kept', shop({ headers, all_tenants: true, concurrency: 2 }))
+    expect(created).toMatchObject({ status: 201, body: { secret: expect.any(String) } })
+    expect(await request('PATCH', '/kept', { ...shop(), ordering: 'key' })).toMatchObject({
+      status: 200,
+      body: {
+        all_tenants: true,
+        concurrency: 2,
+        headers: { authorization: '[redacted]' },
+        secrets: created.body.secrets,
+      },
+    })
+    expect(await request('PATCH', '/kept', {}, { 'if-match': created.etag! })).toMatchObject({ status: 412 })
+    const url = 'http://127.0.0.1:1/shop'
+    expect(await request('PATCH', '/kept', { url })).toMatchObject({
+      status: 400,
+      body: { detail: expect.stringContaining("cannot keep the webhook's header authorization") },
+    })
+    expect(await request('PATCH', '/kept', { url, headers })).toMatchObject({ status: 200 })
+    await request('DELETE', '/kept')
+  })
+
+  it('gives a new webhook no tenants by default, and rejects an empty or contradictory scope', async () => {
+    const { body } = await request('PUT', '/scoped', shop())
+    expect([body.all_tenants, body.filter]).toEqual([false, undefined])
+    expect((await request('PATCH', '/scoped', { all_tenants: true })).body.all_tenants).toBe(true)
+    await request('DELETE', '/scoped')
+    const emptyPrefix = { filter: [{ header: 'tenant', prefix: '' }] }
+    for (const scope of [{ tenant: '' }, { filter: [] }, emptyPrefix, { tenant: 'a', all_tenants: true }])
+      expect((await request('PUT', '/scoped', shop(scope))).status).toBe(400)
+    for (const query of ['?prefix=', '?tenant=']) expect((await request('GET', query)).status).toBe(400)
+    expect((await request('GET', '?prefix=&cursor=')).status).toBe(200)
+  })
+
   it('returns the secret only on creation, and accepts a GET response as a PUT body', async () => {
     const created = await request('PUT', '/shop', shop())
     const url = `${fixture.receiver.url}/[redacted]`

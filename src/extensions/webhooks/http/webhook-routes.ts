@@ -35,6 +35,7 @@ export function webhookRoutes(webhooks: WebhookFacade): readonly HttpRoute[] {
     putWebhooks,
     getWebhook: crud.get,
     putWebhook: crud.put,
+    patchWebhook: crud.patch,
     deleteWebhook: crud.delete,
     pauseWebhook: pauseOrResume('pause'),
     resumeWebhook: pauseOrResume('resume'),
@@ -60,6 +61,7 @@ const listWebhooks = defineListRoute('/v1/webhooks', {
 const crud = defineCrudRoutes('/v1/webhooks/:id', {
   access: webhookAccess,
   body: NEW_WEBHOOK_SCHEMA,
+  changesTitle: 'WebhookChanges',
   schema: WEBHOOK_SCHEMA,
   async read({ parameters }, webhooks: WebhookFacade) {
     const state = stateOf(await webhooks.get(parameters.id))

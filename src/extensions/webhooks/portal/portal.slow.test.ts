@@ -212,7 +212,8 @@ it('a status topic is created for the first event', async () => {
     endpoint_settings: { retry: { schedule_ms: [] }, status_topic: 'ned' },
   })
   const id = await ned.add('ned')
-  await fixture.request('PUT', '/notify', { url: `${fixture.receiver.url}/notify`, topics: ['ned'] })
+  const url = `${fixture.receiver.url}/notify`
+  await fixture.request('PUT', '/notify', { url, topics: ['ned'], all_tenants: true })
   await send('ned', 'paid', 'bad')
   expect(JSON.parse((await bodies('notify', 1))[0]!)).toMatchObject({
     type: 'message.dead_lettered',

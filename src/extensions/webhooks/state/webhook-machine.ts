@@ -29,6 +29,7 @@ import type { ServiceSample } from '../../../state-machine/service/status/servic
 import { WEBHOOK_ATTEMPTS_TOPIC } from '../attempts-topic.ts'
 import { deadLetterOrigin, webhookDeadLetterTopic } from '../dead-letter-topic.ts'
 import { subscribedTopics, TENANT_WEBHOOKS_MAX } from '../definition.ts'
+import { isUnscoped, UNSCOPED_CONDITION } from '../filter/tenant-scope.ts'
 import { webhookDenialReason } from '../permissions.ts'
 import { isStatusEventOf, statusEffect, statusTopicOf } from '../status-events.ts'
 import { disabledRecord } from '../worker/attempt-record.ts'
@@ -262,6 +263,8 @@ export class WebhookMachine
 
   *healthWarnings(): Iterable<ResourceWarning | null> {
     yield* undeliveredWarnings(this.store)
+    for (const [name, { webhook }] of this.store.entries())
+      yield isUnscoped(webhook.definition) ? { condition: UNSCOPED_CONDITION, name } : null
   }
 
   /**

@@ -10,25 +10,23 @@ import { failWith, type ProblemResponse } from '../../../endpoint/http-problem.t
 import { type HttpRequest, type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import { type JsonOf, type JsonSchema, pageQuery, type Validated } from '../../../endpoint/json-schemas.ts'
 import type { Operation, ResourceType } from '../../../model/security/access-control.ts'
+import type { Owner } from '../../../model/security/owner.ts'
 import { isRejected, type Rejected } from '../../pending-requests.ts'
 import { type ItemPage, readAuthorizedPage } from './acl-filtered-pagination.ts'
+import { changesSchema, patchResource, type StoredResource, type Versioned } from './patch-route.ts'
 
 /** The estimated size of a listed item, for fair scheduling. */
 const ITEM_BYTES = 256
 
-/** The JSON representation of a resource, and the version of its definition, which becomes the ETag. */
-interface Versioned<Json> {
-  readonly json: Json
-  readonly version: string | number
-}
-
 /** The operations on one resource. Each reports an error with `failWith`. */
 interface CrudHandlers<Request, Body, Json, SavedJson, Context> {
   /** Reads the resource for a GET request. Set `isAlwaysSent` in the result to ignore If-None-Match. */
-  read(request: Request, context: Context): Promise<Versioned<Json> & { isAlwaysSent?: boolean }>
+  read(request: Request, context: Context): Promise<StoredResource<Json> & { isAlwaysSent?: boolean }>
+  /** Replaces the definition. If `kept` is set, the resource keeps that owner. See `StoredResource.ownership`. */
   save(
     request: Request & { body: Body },
     context: Context,
+    kept?: { readonly owner: Owner | undefined },
   ): Promise<Versioned<SavedJson> & { isNew: boolean }>
   /** Deletes the resource for a DELETE request, and resolves to its last state. */
   remove(request: Request, context: Context): Promise<Json>
@@ -41,13 +39,15 @@ interface CrudSchemas<Shared, Body, Schema, SavedSchema> {
   readonly access: (operation: Operation) => Shared
   readonly body: Body
   readonly schema: Schema
+  /** The title of the schema of a PATCH body. Default: `Changes`. */
+  readonly changesTitle?: string
   /** The schema of the response to a PUT. Default: `schema`. */
   readonly savedSchema?: SavedSchema
 }
 
 /**
- * Defines the GET, PUT and DELETE routes of a versioned resource, which require the `describe`, `alter` and
- * `delete` permissions. `save` and `remove` must pass `parseVersionCondition(request)` to the state machine.
+ * Defines the routes of a versioned resource: GET requires the `describe` permission, PUT and PATCH `alter`, and
+ * DELETE `delete`. `save` and `remove` must pass `parseVersionCondition(request)` to the state machine.
  */
 export function defineCrudRoutes<Context, Path, Body, Schema, SavedSchema = Schema, Query = NoParameters>(
   path: string,
@@ -68,8 +68,8 @@ function crudRoutes<Context>(
   path: string,
   resource: CrudSchemas<Pick<HttpRoute, 'requires'>, JsonSchema, JsonSchema, JsonSchema> &
     CrudHandlers<HttpRequest, unknown, unknown, unknown, Context>,
-): Record<'get' | 'put' | 'delete', UnboundRoute<Context>> {
-  const { access, body, schema, savedSchema = schema, isSlowToSave } = resource
+): Record<'get' | 'put' | 'patch' | 'delete', UnboundRoute<Context>> {
+  const { access, body, schema, savedSchema = schema, changesTitle = 'Changes', isSlowToSave } = resource
   const route = (method: HttpRoute['method'], operation: Operation) =>
     ({ method, path, ...access(operation), isVersioned: true, responseSchemas: { 200: schema } }) as const
   return {
@@ -89,6 +89,16 @@ function crudRoutes<Context>(
       ...(isSlowToSave && { longPolls: isSlowToSave }),
       async handle(request, context) {
         const { json, version, isNew } = await resource.save(request, context)
+        return versionedResponse(isNew ? 201 : 200, json, version)
+      },
+    },
+    patch: {
+      ...route('PATCH', 'alter'),
+      body: changesSchema(changesTitle, body),
+      responseSchemas: { 200: savedSchema, 201: savedSchema },
+      ...(isSlowToSave && { longPolls: isSlowToSave }),
+      async handle(request, context) {
+        const { json, version, isNew } = await patchResource(resource, request, context)
         return versionedResponse(isNew ? 201 : 200, json, version)
       },
     },

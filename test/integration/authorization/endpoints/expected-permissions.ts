@@ -395,6 +395,8 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ],
     ['GET /v1/limits/api/overrides?domain=$', 'read limit $'],
     ['PUT /v1/limits/api/overrides/k?domain=$', 'alter limit $', { body: { limit: 5 } }],
+    ['PATCH /v1/limits/api?domain=$', 'alter limit $', { body: { limit: 5, window: '1h' } }],
+    ['PATCH /v1/limits/api/overrides/k?domain=$', 'alter limit $', { body: { limit: 5 } }],
     ['DELETE /v1/limits/api/overrides/vip?domain=$', 'alter limit $'],
     ['DELETE /v1/limits/api?domain=$', 'delete limit $'],
     ['POST /v1/limit-checks?domain=$', 'write limit $', { body: { name: 'api', key: 'k' } }],
@@ -499,6 +501,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['GET /v1/cron/preview', ''],
     ['GET /v1/schedules/$', 'describe schedule $'],
     ['GET /v1/schedules/$/preview', 'describe schedule $'],
+    ['PATCH /v1/schedules/$', 'alter schedule $, write topic $.out', { body: schedule(TO_TOPIC) }],
     ['PUT /v1/schedules/$', 'alter schedule $, write topic $.out', { body: schedule(TO_TOPIC) }],
     [
       'PUT /v1/schedules/$',
@@ -545,6 +548,12 @@ export const EXPECTATIONS: readonly Expectation[] = [
       'alter queue $.jobs, read queue $.jobs, write topic $.out',
       { body: { dead_letter: '$.out' } },
     ],
+    ['PATCH /v1/queues/$.jobs', 'alter queue $.jobs', { body: { concurrency: 100 } }],
+    [
+      'PATCH /v1/queues/$.jobs',
+      'alter queue $.jobs, read queue $.jobs, write topic $.out',
+      { body: { dead_letter: '$.out' } },
+    ],
     ['DELETE /v1/queues/$.jobs', 'delete queue $.jobs'],
     ['POST /v1/queues/$.jobs/pause', 'alter queue $.jobs'],
     ['POST /v1/queues/$.jobs/resume', 'alter queue $.jobs'],
@@ -587,6 +596,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['GET /v1/webhooks', '', { lists: { text: '"id":"$"', permission: 'describe webhook $' } }],
     ['GET /v1/webhooks/$', 'describe webhook $'],
     ['GET /v1/webhooks/$/attempts', 'read webhook $'],
+    ['PATCH /v1/webhooks/$', WEBHOOK_NEEDS, { body: WEBHOOK }],
     ['PUT /v1/webhooks/$', WEBHOOK_NEEDS, { body: WEBHOOK }],
     [
       'PUT /v1/webhooks/$',

@@ -23,6 +23,15 @@ final class Arguments {
     }
   }
 
+  /** Rejects a filter without a value, because it could select everything. */
+  static void requireFilter(String field, Object value) {
+    // An empty name or error type selects the jobs without one.
+    boolean isEmpty = "".equals(value) && !field.matches("name|error_type");
+    if (value == null || isEmpty) {
+      throw invalid("the filter's " + Problem.optionAt(field) + " must not be null or empty");
+    }
+  }
+
   /** Returns the text of a key, group or tenant. Null stays null. */
   static String key(Object key) {
     if (key == null) {

@@ -56,11 +56,12 @@ final class Call {
     retryTimeout = transport.retryTimeout;
   }
 
-  /** Sets a query parameter, unless the value is null. */
+  /**
+   * Sets a query parameter. A null value is an error, because a missing filter would select all.
+   */
   Call query(String name, Object value) {
-    if (value != null) {
-      query.put(name, name + "=" + escape(Fields.toApiValue(value).toString()));
-    }
+    Arguments.requireFilter(name, value);
+    query.put(name, name + "=" + escape(Fields.toApiValue(value).toString()));
     return this;
   }
 

@@ -4,6 +4,7 @@ import java.time.Duration;
 import java.time.Instant;
 import java.time.ZoneId;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.function.Function;
@@ -31,6 +32,15 @@ public abstract class Fields<T> {
    */
   public final T with(String field, Object value) {
     return constructor.apply(copyWith(values, field, value));
+  }
+
+  /**
+   * Returns a copy with which a {@code set} call returns settings to their defaults.
+   *
+   * @param fields the names in the HTTP reference, or paths such as {@code retry.attempts}
+   */
+  public final T unset(String... fields) {
+    return with("unset", List.of(fields));
   }
 
   /** Returns a copy with one field of a nested object set. */

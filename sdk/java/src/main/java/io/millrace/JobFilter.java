@@ -4,8 +4,8 @@ import java.time.Instant;
 import java.util.Map;
 
 /**
- * The conditions that select the jobs of a list or a bulk action, all of which must hold. A list
- * ignores a null condition, and a bulk action rejects it. Immutable: each setter returns a copy.
+ * The conditions that select the jobs of a list or a bulk action, all of which must hold. A null
+ * condition is an error. Immutable: each setter returns a copy.
  */
 public final class JobFilter extends Fields<JobFilter> {
   private JobFilter(Map<String, Object> values) {

@@ -109,18 +109,26 @@ public final class Jobs {
   public Stream<ListedJob> list(String queue, JobFilter filter) {
     Call call = call("GET", "/v1/queues/%s/jobs", queue);
     filter.values.forEach(
-        (field, value) -> call.query(field, field.equals("dry_run") ? null : value));
+        (field, value) -> {
+          if (!field.equals("dry_run")) {
+            call.query(field, value);
+          }
+        });
     return call.list("jobs", ListedJob.class);
   }
 
   /** Returns the latest job with a deduplication ID, whatever its name. */
   public Optional<Job> find(String queue, Object deduplicationId) {
-    return find(queue, deduplicationId, null);
+    return find(queue, JobFilter.all().deduplicationId(deduplicationId));
   }
 
   /** Returns the latest job with a deduplication ID and a name, which is empty for no name. */
   public Optional<Job> find(String queue, Object deduplicationId, String name) {
-    var latest = list(queue, lookup(deduplicationId, name)).findFirst();
+    return find(queue, JobFilter.all().deduplicationId(deduplicationId).name(name));
+  }
+
+  private Optional<Job> find(String queue, JobFilter filter) {
+    var latest = list(queue, filter).findFirst();
     try {
       return latest.map(job -> get(queue, job.id()));
     } catch (NotFoundException deleted) {
@@ -133,12 +141,13 @@ public final class Jobs {
    * whether there were any.
    */
   public boolean cancelByDeduplicationId(String queue, Object deduplicationId) {
-    return cancelByDeduplicationId(queue, deduplicationId, null);
+    return cancelMany(queue, JobFilter.all().deduplicationId(deduplicationId)).changed() > 0;
   }
 
   /** Cancels only the jobs with this name, which is empty for no name. */
   public boolean cancelByDeduplicationId(String queue, Object deduplicationId, String name) {
-    return cancelMany(queue, lookup(deduplicationId, name)).changed() > 0;
+    return cancelMany(queue, JobFilter.all().deduplicationId(deduplicationId).name(name)).changed()
+        > 0;
   }
 
   /**
@@ -267,13 +276,7 @@ public final class Jobs {
   private BulkResult changeMany(String action, String queue, JobFilter filter) {
     Arguments.require(
         filter != null, "a bulk action needs a filter: use JobFilter.all() for all jobs");
-    filter.values.forEach(
-        (field, value) ->
-            Arguments.require(
-                value != null,
-                "the filter's "
-                    + Problem.optionAt(field)
-                    + " is null: omit it to select jobs with any value"));
+    filter.values.forEach(Arguments::requireFilter);
     var total = new BulkResult(0, 0);
     for (String cursor = ""; cursor != null; ) {
       var body = filter.with("action", action).with("cursor", cursor).values;
@@ -282,11 +285,6 @@ public final class Jobs {
       cursor = step.next();
     }
     return total;
-  }
-
-  private static JobFilter lookup(Object deduplicationId, String name) {
-    return (name == null ? JobFilter.all() : JobFilter.all().name(name))
-        .deduplicationId(deduplicationId);
   }
 
   private List<Json> resultsOf(String queue, List<String> ids) {

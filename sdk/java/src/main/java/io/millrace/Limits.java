@@ -27,8 +27,13 @@ public final class Limits {
     this.domain = Objects.requireNonNullElse(domain, "default");
   }
 
-  /** Creates or replaces a limit. The quota that each key has used still counts. */
+  /** Creates a limit, or changes the given settings. The quota that keys have used still counts. */
   public void set(String name, LimitDefinition definition) {
+    call("PATCH", "/v1/limits/%s", name).body(definition.values).send();
+  }
+
+  /** Like {@link #set}, but the settings that you omit return to their defaults. */
+  public void replace(String name, LimitDefinition definition) {
     call("PUT", "/v1/limits/%s", name).body(definition.values).send();
   }
 
@@ -58,9 +63,9 @@ public final class Limits {
     transport.call("PUT", "/v1/limit-domains/%s", domain).body(settings).send();
   }
 
-  /** Raises or lowers the limit of one key. The quota that the key has used still counts. */
+  /** Raises or lowers the limit of one key. Omitted settings are kept, and so is the used quota. */
   public LimitOverride setOverride(String name, Object key, OverrideDefinition override) {
-    return call("PUT", "/v1/limits/%s/overrides/%s", name, Arguments.key(key))
+    return call("PATCH", "/v1/limits/%s/overrides/%s", name, Arguments.key(key))
         .body(override.values)
         .read(LimitOverride.class);
   }

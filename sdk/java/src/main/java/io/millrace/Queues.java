@@ -10,13 +10,21 @@ public final class Queues {
     this.transport = transport;
   }
 
-  /** Creates a queue with default settings, or resets the settings of an existing queue. */
+  /** Creates a queue with default settings, unless it exists. */
   public JobQueue set(String name) {
     return set(name, QueueSettings.defaults());
   }
 
-  /** Creates a queue or replaces its settings. Existing jobs are kept. */
+  /** Creates a queue, or changes the given settings. */
   public JobQueue set(String name, QueueSettings settings) {
+    return transport
+        .call("PATCH", "/v1/queues/%s", name)
+        .body(settings.values)
+        .read(JobQueue.class);
+  }
+
+  /** Like {@link #set}, but the settings that you omit return to their defaults. */
+  public JobQueue replace(String name, QueueSettings settings) {
     return transport.call("PUT", "/v1/queues/%s", name).body(settings.values).read(JobQueue.class);
   }
 

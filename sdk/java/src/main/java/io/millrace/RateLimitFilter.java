@@ -87,8 +87,10 @@ public final class RateLimitFilter implements Filter {
     try {
       result = check(target, costOf.applyAsInt(request));
     } catch (MillraceException failure) {
-      // A caller who can cause an invalid cost must not bypass the limit.
-      if (fallBack(failure, !(failure instanceof InvalidRequestException), response)) {
+      // Any other error, such as an unknown limit or a revoked key, would disable the limit for
+      // good.
+      boolean isOutage = failure instanceof UnavailableException || failure.status() >= 500;
+      if (fallBack(failure, isOutage, response)) {
         chain.doFilter(request, response);
       }
       return;
@@ -289,7 +291,8 @@ public final class RateLimitFilter implements Filter {
     }
 
     /**
-     * Sets whether a failed check responds with 503. Default: false, which lets the request pass.
+     * Sets whether a request gets 503 during an outage, as it does after any other error. Default:
+     * false, which lets the request pass.
      */
     public Builder failClosed(boolean failsClosed) {
       this.failsClosed = failsClosed;

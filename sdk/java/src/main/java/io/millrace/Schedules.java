@@ -12,8 +12,19 @@ public final class Schedules {
     this.transport = transport;
   }
 
-  /** Creates or replaces a schedule. An unknown queue throws {@link ConflictException}. */
+  /**
+   * Creates a schedule, or changes the given settings. An unknown queue throws {@link
+   * ConflictException}.
+   */
   public Schedule set(String id, ScheduleDefinition definition) {
+    return transport
+        .call("PATCH", "/v1/schedules/%s", id)
+        .body(definition.body(transport.codec))
+        .read(Schedule.class);
+  }
+
+  /** Like {@link #set}, but the settings that you omit return to their defaults. */
+  public Schedule replace(String id, ScheduleDefinition definition) {
     return transport
         .call("PUT", "/v1/schedules/%s", id)
         .body(definition.body(transport.codec))

@@ -20,6 +20,11 @@ public final class WebhookDefinition extends Fields<WebhookDefinition> {
     return with("tenant", Arguments.key(tenant));
   }
 
+  /** Sets whether a webhook without a tenant gets the events of all tenants. Default: false. */
+  public WebhookDefinition allTenants(boolean getsAllTenants) {
+    return with("all_tenants", getsAllTenants);
+  }
+
   /**
    * Sets the topic for events about the webhook. Default with a tenant: its first topic plus {@code
    * .status}.

@@ -46,9 +46,18 @@ public final class Webhooks {
   }
 
   /**
-   * Creates or replaces a webhook. Store a generated {@link Webhook#secret}: it is returned once.
+   * Creates a webhook, or changes the given settings. Store a generated {@link Webhook#secret}: it
+   * is returned once.
    */
   public Webhook set(String id, WebhookDefinition definition) {
+    return transport
+        .call("PATCH", "/v1/webhooks/%s", id)
+        .body(definition.values)
+        .read(Webhook.class);
+  }
+
+  /** Like {@link #set}, but the settings that you omit return to their defaults. */
+  public Webhook replace(String id, WebhookDefinition definition) {
     return transport.call("PUT", "/v1/webhooks/%s", id).body(definition.values).read(Webhook.class);
   }
 
@@ -64,7 +73,6 @@ public final class Webhooks {
 
   /** Returns the webhooks of a tenant, sorted by name. */
   public Stream<Webhook> list(Object tenant) {
-    Arguments.require(tenant != null, "the tenant must not be null");
     return transport
         .call("GET", "/v1/webhooks")
         .query("tenant", Arguments.key(tenant))
@@ -116,7 +124,9 @@ public final class Webhooks {
 
   /** Returns the delivery attempts of all webhooks of a tenant, newest first. */
   public Stream<Webhook.Attempt> tenantAttempts(Object tenant) {
-    return tenantAttempts(tenant, null);
+    return transport
+        .call("GET", "/v1/tenants/%s/attempts", Arguments.key(tenant))
+        .list("attempts", Webhook.Attempt.class);
   }
 
   /** Returns a tenant's delivery attempts that have a state, such as {@code failed}. */

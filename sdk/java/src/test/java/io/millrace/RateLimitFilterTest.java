@@ -69,8 +69,10 @@ class RateLimitFilterTest {
   @CsvSource({
     "false, 503, 200",
     "true, 503, 503",
-    "false, 401, 200",
-    "false, 429, 200",
+    "false, 500, 200",
+    "false, 401, 503",
+    "false, 404, 503",
+    "false, 429, 503",
     "false, 400, 503"
   })
   void reportsAFailedCheck(boolean failsClosed, int brokerStatus, int status) throws Exception {
