@@ -1,4 +1,5 @@
 import type { Job, JobAttempt, JobPage, ListedJob } from '../../../sdk/javascript/src/generated/paths.ts'
+import { sumBy } from '../../base/collections.ts'
 import { extractRawJson } from '../../base/json-syntax.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import { fetchPages } from '../common/http/fetch-pages.ts'
@@ -67,7 +68,7 @@ export async function jobDescribe(
 
 /** Implements `job errors`. */
 export async function jobErrors(
-  { io, output, http, json }: HttpContext,
+  { output, http, json }: HttpContext,
   queue: string,
   { name }: Pick<JobFilterOptions, 'name'>,
 ): Promise<void> {
@@ -88,8 +89,13 @@ export async function jobErrors(
       { title: 'ERROR', value: (row) => shorten(row.messages[0]!.error) },
     ],
   })
-  if (data.other > 0)
-    io.log(`the list omits ${formatCount(data.other, 'failed job')} with rare or old errors`)
+  const omittedCount =
+    data.other + sumBy(data.errors, ({ count }) => count) - sumBy(perMessage, (row) => row.messages[0]!.count)
+  if (omittedCount > 0)
+    output.truncated(
+      json ? data.errors.length : perMessage.length,
+      `the list omits the rare or old errors of ${formatCount(omittedCount, 'failed job')}: use 'job list --state failed'`,
+    )
 }
 
 function formatJob(text: string): string {

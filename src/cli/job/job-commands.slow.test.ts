@@ -273,3 +273,36 @@ it('warns that the deletion of a queue blocks its schedules', async () => {
     expect.stringMatching(/^warning: .*: of-targeted$/),
   ])
 })
+
+it('reports that the lists of errors and of schedule runs are incomplete', async () => {
+  await cli('queue set varied --attempts 1')
+  await cli('schedule set varied @yearly --queue varied --overlap allow_all')
+  for (let count = 0; count < 11; count++) await cli('schedule trigger varied')
+  const post = (path: string, body: object) =>
+    fetch(`${broker.httpUrl}/v1/queues/varied/${path}`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify(body),
+    }).then((response) => response.json() as Promise<{ jobs: { id: string; token: number }[] }>)
+  for (let index = 0; index < 11; index++) {
+    const { id, token } = (await post('take', { wait_ms: 5_000 })).jobs[0]!
+    await post('reports', { reports: [{ id, token, action: 'fail', error: `status ${500 + index}` }] })
+  }
+  expect((await cli('job errors varied')).notes).toEqual([expect.stringContaining('errors of 1 failed job')])
+  await expect
+    .poll(async () => (await cli('schedule runs varied --json')).notes.join(), { timeout: 10_000 })
+    .toMatch(/"truncated":true.*older runs/)
+})
+
+it('does not delete the jobs that are enqueued while it waits for the confirmation', async () => {
+  await cli('queue set confirmed')
+  await cli('job enqueue confirmed 1')
+  async function* input() {
+    await cli('job enqueue confirmed 2')
+    yield Buffer.from('y\n')
+  }
+  const line = `job delete confirmed --all --http ${broker.httpUrl}`
+  expect((await runCli(broker.port, line, { input: input(), isTyped: true })).notes).toContain(
+    'deleted 1 job',
+  )
+})

@@ -57,9 +57,14 @@ async function scheduleRuns(
   schedule: string | undefined,
   { count, state }: { count: number; state?: Run['state'] },
 ): Promise<void> {
-  const { items, hasMore } = await fetchPages('runs', count, (page) =>
-    http.GET('/v1/runs', { params: { query: { schedule: schedule ?? '', state, ...page } } }),
-  )
+  let hasOlderRuns = false
+  const { items, hasMore } = await fetchPages('runs', count, async (page) => {
+    const result = await http.GET('/v1/runs', {
+      params: { query: { schedule: schedule ?? '', state, ...page } },
+    })
+    hasOlderRuns ||= result.data.truncated
+    return result
+  })
   await output.list(items, {
     hasMore,
     empty: 'no schedule runs',
@@ -73,6 +78,8 @@ async function scheduleRuns(
       { title: 'ERROR', value: (run) => run.error ?? '' },
     ],
   })
+  if (hasOlderRuns && !hasMore)
+    output.truncated(items.length, 'the list omits older runs, which only the topic __runs still has')
 }
 
 /**

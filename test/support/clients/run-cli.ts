@@ -6,7 +6,7 @@ import { FakeIo } from '../fakes/fake-cli-io.ts'
 interface RunCliOptions {
   /** Default: the system's. */
   readonly environment?: Environment
-  readonly input?: Iterable<string | Buffer>
+  readonly input?: Iterable<string | Buffer> | AsyncIterable<string | Buffer>
   readonly columns?: number | null
   readonly isTyped?: boolean
 }

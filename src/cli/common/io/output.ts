@@ -69,8 +69,10 @@ export class Output {
   }
 
   /** Reports on stderr that a list has stopped at `count` items, with `--json` as one JSON object. */
-  truncated(count: number): void {
-    const message = `the list stops after ${formatCount(count, 'result')}, and more may exist: raise --count`
+  truncated(
+    count: number,
+    message = `the list stops after ${formatCount(count, 'result')}, and more may exist: raise --count`,
+  ): void {
     this.#io.log(this.#isJson ? formatJson({ truncated: true, count, message }) : message)
   }
 
