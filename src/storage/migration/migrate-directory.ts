@@ -23,8 +23,11 @@ import { openOfflineJournal, recoverOffline } from '../inspection/offline-recove
 import { walkBatches } from '../log/batch-header-scan.ts'
 import { needsUpgrade, upgradeBatch } from './upgrade-batch.ts'
 
-/** The folder with the converted segments that have yet to replace the old ones. */
-const STAGING_NAME = 'migration.tmp'
+/**
+ * The suffix of a converted segment that has yet to replace the old one. It is in the same directory, because a power
+ * failure can undo one half of a rename between two directories. Recovery deletes a file that ends in `.tmp`.
+ */
+const STAGED_SUFFIX = '.migrated.tmp'
 const CHUNK_BYTES = 1024 * 1024
 
 interface MigrationOptions {
@@ -62,7 +65,10 @@ export async function migrateDirectory({ fileSystem, path, logger }: MigrationOp
 
 async function prepare(fileSystem: FileSystem, path: string): Promise<void> {
   async function removeCopies(): Promise<void> {
-    for (const name of [ROLLBACK_NAME, STAGING_NAME]) await fileSystem.removeDirectory(`${path}/${name}`)
+    await fileSystem.removeDirectory(`${path}/${ROLLBACK_NAME}`)
+    for (const { directory, names } of await logsToUpgrade(fileSystem, path))
+      for (const name of names)
+        if (name.endsWith(STAGED_SUFFIX)) await fileSystem.unlink(`${directory}/${name}`)
   }
   try {
     // An interrupted migration or a rollback leaves outdated ones.
@@ -128,17 +134,23 @@ async function copy(fileSystem: FileSystem, from: string, to: string): Promise<v
   })
 }
 
+/** Lists the partition directories whose records need a conversion. */
+async function logsToUpgrade(fileSystem: FileSystem, path: string) {
+  const logs: { topic: string; directory: string; names: string[] }[] = []
+  for (const name of await fileSystem.list(path)) {
+    const topic = parsePartitionName(name)?.topic ?? ''
+    const directory = `${path}/${name}`
+    if (needsUpgrade(topic)) logs.push({ topic, directory, names: await fileSystem.list(directory) })
+  }
+  return logs
+}
+
 async function stageSegments(fileSystem: FileSystem, path: string): Promise<void> {
-  const staging = `${path}/${STAGING_NAME}`
-  await fileSystem.makeDirectory(staging)
-  for (const partition of await fileSystem.list(path)) {
-    const topic = parsePartitionName(partition)?.topic ?? ''
-    if (!needsUpgrade(topic)) continue
-    await fileSystem.makeDirectory(`${staging}/${partition}`)
-    for (const name of await fileSystem.list(`${path}/${partition}`)) {
+  for (const { topic, directory, names } of await logsToUpgrade(fileSystem, path)) {
+    for (const name of names) {
       if (!name.endsWith('.log')) continue
-      const from = `${path}/${partition}/${name}`
-      await transfer(fileSystem, from, `${staging}/${partition}/${name}`, async (file, start, end) => {
+      const from = `${directory}/${name}`
+      await transfer(fileSystem, from, `${from}${STAGED_SUFFIX}`, async (file, start, end) => {
         const batches: Buffer[] = []
         const next = await walkBatches(file, from, start, end, (buffer, at, filePosition) => {
           if (filePosition - start >= CHUNK_BYTES) return false
@@ -149,9 +161,8 @@ async function stageSegments(fileSystem: FileSystem, path: string): Promise<void
         return { bytes: Buffer.concat(batches), next }
       })
     }
-    await fileSystem.syncDirectory(`${staging}/${partition}`)
+    await fileSystem.syncDirectory(directory)
   }
-  await fileSystem.syncDirectory(staging)
 }
 
 /** Writes and syncs `to` with the bytes that `read` returns for each part of `from`. */
@@ -175,12 +186,13 @@ function transfer(
 }
 
 async function replaceSegments(fileSystem: FileSystem, path: string): Promise<void> {
-  const staging = `${path}/${STAGING_NAME}`
-  for (const partition of (await fileSystem.stat(staging)) === null ? [] : await fileSystem.list(staging)) {
-    const directory = `${path}/${partition}`
-    for (const name of await fileSystem.list(`${staging}/${partition}`)) {
-      const from = `${staging}/${partition}/${name}`
-      const to = `${directory}/${name}`
+  // A killed process may have left `format-version` in the page cache only.
+  await fileSystem.syncDirectory(path)
+  for (const { directory, names } of await logsToUpgrade(fileSystem, path)) {
+    for (const name of names) {
+      if (!name.endsWith(STAGED_SUFFIX)) continue
+      const from = `${directory}/${name}`
+      const to = from.slice(0, -STAGED_SUFFIX.length)
       // An index has file positions. Recovery builds a missing one again.
       if ((await fileSystem.stat(from))!.byteLength !== (await fileSystem.stat(to))?.byteLength) {
         for (const suffix of ['index', 'timeindex'])
@@ -191,6 +203,4 @@ async function replaceSegments(fileSystem: FileSystem, path: string): Promise<vo
     }
     await fileSystem.syncDirectory(directory)
   }
-  await fileSystem.removeDirectory(staging)
-  await fileSystem.syncDirectory(path)
 }

@@ -1,4 +1,4 @@
-import { randomBytes } from 'node:crypto'
+import { hash, randomBytes } from 'node:crypto'
 import { pack, unpack } from 'msgpackr'
 import { expect } from 'vitest'
 import { silentLogger } from '../../../src/base/logger.ts'
@@ -11,6 +11,10 @@ import { migrateDirectory } from '../../../src/storage/migration/migrate-directo
 import { openDirectory } from '../../support/fixtures/storage.ts'
 import { FORMAT_12, readReleaseFile } from '../releases.ts'
 import { type Copy, type DataSet, diskWith, type Files, filesOf } from './data-set.ts'
+
+const READS = ['read', 'stat', 'list']
+/** The second phase of the migration has fewer operations than this. A stride skips none of them. */
+const FINAL_OPERATIONS = 25
 
 export const OLD_DATA: DataSet = unpack(readReleaseFile(FORMAT_12, 'data-set.msgpack.br'))
 
@@ -55,17 +59,17 @@ export async function migrate(disk: MemoryFileSystem, copy: Copy): Promise<void>
   await migrateDirectory({ fileSystem: await openDisk(disk, copy), path: '/data', logger: silentLogger })
 }
 
-/** Resolves to all segments, including those for a rollback, and the names of the indexes of the jobs. */
+/** Resolves to the hashes of all segments, including those for a rollback, and the names of the indexes of the jobs. */
 async function contentOf(disk: MemoryFileSystem, copy: Copy) {
   const fileSystem = await openDisk(disk, copy)
   const segments: Record<string, string> = {}
   for await (const path of recordFiles(fileSystem, '/data'))
-    segments[path] = (await readFileIfExists(fileSystem, path))!.toString('base64')
+    segments[path] = hash('sha1', (await readFileIfExists(fileSystem, path))!)
   const paths = Object.keys(await filesOf(disk, '/data'))
   return {
     segments,
     others: paths.filter((path) =>
-      /^\/data\/(__millrace_jobs|migration|before-migration\/(raft\.j|format-version$))/.test(path),
+      /^\/data\/(__millrace_jobs|before-migration\/(raft\.j|format-version$))/.test(path),
     ),
     phase: await pendingMigrationOf(fileSystem, '/data'),
   }
@@ -82,22 +86,30 @@ export async function checkInterruptions(
   files = OLD_DATA.copies[copy].files,
 ): Promise<Set<string | null>> {
   const undisturbed = diskWith(files)
+  let total = 0
+  undisturbed.delay = async ({ kind }) => {
+    if (!READS.includes(kind)) total++
+  }
   await migrate(undisturbed, copy)
+  const finalSteps = total - FINAL_OPERATIONS
   const expected = await contentOf(undisturbed, copy)
   const phases = new Set<string | null>()
-  for (let stop = 0; ; stop += stride)
+  for (let stop = 0; ; stop = stop >= finalSteps ? stop + 1 : Math.min(stop + stride, finalSteps))
     for (const losesPower of [false, true]) {
       const disk = diskWith(files)
       let count = 0
       const stopped = new Promise<MemoryFileSystem>((resolve) => {
         disk.delay = async ({ kind }) => {
-          if (!['read', 'stat', 'list', 'close'].includes(kind) && count++ === stop)
+          if (!READS.includes(kind) && count++ === stop)
             resolve(losesPower ? disk.crash(random) : disk.kill())
         }
       })
       const next = await Promise.race([stopped, migrate(disk, copy)])
       if (next === undefined) return phases
-      phases.add(await pendingMigrationOf(next, '/data'))
+      const phase = await pendingMigrationOf(next, '/data')
+      phases.add(phase)
+      // The migration has ended, and a start syncs the directory when it opens the journal.
+      if (phase === null) await next.syncDirectory('/data')
       await migrate(next, copy)
       expect(await contentOf(next.crash(), copy), `operation ${stop}`).toEqual(expected)
     }

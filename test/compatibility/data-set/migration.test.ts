@@ -37,7 +37,9 @@ function differencesWith(copy: Copy, files: Files): Promise<string[]> {
 const produce = (site: Site, topic: string) => site.http(`POST topics/${topic}/records`, { value: 'new' })
 
 it('continues an interrupted migration of a directory with a write-ahead log', async () => {
-  expect(await checkInterruptions('killed', 37, seededRandom(1), await filesWithWal())).toContain('prepare')
+  expect(await checkInterruptions('killed', 61, seededRandom(1), await filesWithWal())).toEqual(
+    new Set(['prepare', 'replace', null]),
+  )
 })
 
 it('converts the records that only the write-ahead log has', async () => {
@@ -63,7 +65,7 @@ it.each<[string, (disk: MemoryFileSystem) => void, RegExp]>([
   damage(disk)
   await expect(migrate(disk, 'checkpointed')).rejects.toThrow(message)
   expect(disk.peek('/data/format-version')).toEqual(encodeFormatFile(12))
-  expect((await disk.list('/data')).filter((name) => name.includes('migration'))).toEqual([])
+  expect(Object.keys(await filesOf(disk, '/data')).filter((path) => path.includes('migrat'))).toEqual([])
   for (const path of Object.keys(files).filter(isJobSegment)) expect(disk.peek(path)).toEqual(files[path])
   await expect(checkDirectoryFormat(disk, '/data')).rejects.toThrow('start the broker, which migrates it')
 })
