@@ -96,7 +96,7 @@ function readable(golden: Golden, bytes: Buffer): boolean {
 }
 
 /** Kafka has no classes for the private APIs. */
-const KAFKA_CODECS = CODECS.filter(({ name }) => !(name in FAMILIES.links))
+const KAFKA_CODECS = CODECS.filter(({ name }) => !(name in FAMILIES.links || name in FAMILIES.redrives))
 
 describe("messages encoded by Kafka's Java classes", () => {
   test('has a sample of every message version', () => {

@@ -80,8 +80,8 @@ const MANIFEST_EDITS = [
   ),
   edit(
     MANIFEST,
-    'const { topics, packs, sweep, erasures, deletedTopics } = parseDocument(name, BODY_SCHEMA, body);',
-    `const { topics, packs, sweep, erasures, deletedTopics, addedField } = parseDocument(name, BODY_SCHEMA, body);
+    'const { topics, packs, sweep, erasures, deletedTopics } = parseDocument(name, isOld ? OLD_BODY_SCHEMA : BODY_SCHEMA, body);',
+    `const { topics, packs, sweep, erasures, deletedTopics, addedField } = parseDocument(name, isOld ? OLD_BODY_SCHEMA : BODY_SCHEMA, body);
     if (header.featureLevel >= ${NEXT_LEVEL} && addedField !== ${ADDED_VALUE}) throw invalidFieldError(name, 'added field');`,
   ),
 ]
