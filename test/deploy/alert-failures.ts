@@ -348,11 +348,10 @@ export const FAILURES: readonly Failure[] = [
     async record() {
       const { cli, scrapeAfter } = await startBroker([scheduler, jobService])
       await cli('queue set billing')
-      await cli('schedule set bill @manually --queue billing')
+      await cli("schedule set bill '@every 1m' --queue billing")
       const before = await scrapeAfter(SETTLE_MS)
       await cli('queue delete billing')
-      await cli('schedule trigger bill')
-      return lasting(before, await scrapeAfter(10_000))
+      return lasting(before, await scrapeAfter(70_000))
     },
   },
   {

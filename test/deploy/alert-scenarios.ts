@@ -119,6 +119,7 @@ export const WRITTEN_SCENARIOS: Readonly<Record<string, readonly Samples[]>> = {
     ...grows('millrace_jobs_failed_total{queue="a"}'),
     ...happensOnce('millrace_jobs{queue="a",state="failed"}'),
   ],
+  JobQueueAlmostFull: moves('millrace_jobs_queue_almost_full', 1),
   JobQueueStalled: moves('millrace_jobs_queue_stalled', 1),
   JobsWithoutHandler: moves('millrace_jobs_unhandled', 1),
   JobResultsDropped: happensOnce('millrace_jobs_results_dropped_total{queue="a"}'),

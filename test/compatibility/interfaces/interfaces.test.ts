@@ -10,6 +10,9 @@ import { publicNames } from './public-names.ts'
 const ACCEPTED: Readonly<Record<string, string>> = {
   'PUT /v1/webhooks/{id} body.filter has a stricter minItems': 'an empty filter selected all records',
   'POST /v1/webhooks body.webhooks[].filter has a stricter minItems': 'as above',
+  'POST /v1/topics/{topic}/records body.headers[] no longer accepts other fields':
+    'a misspelled value was dropped',
+  'POST /v1/topics/{topic}/records body[].headers[] no longer accepts other fields': 'as above',
   'config broker features.auto.activation': 'still accepted, but only an operator finalizes an upgrade',
   'config broker features.auto.activation.delay.ms': 'as above',
   'cli cluster features --no-hold': 'it turned on automatic finalization, which closed the rollback unasked',

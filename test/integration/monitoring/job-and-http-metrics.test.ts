@@ -91,7 +91,7 @@ describe('HTTP metrics', () => {
   it('count requests by route template and status, and unknown paths together', async () => {
     for (const name of ['a', 'b']) await call(`PUT queues/${name}`, {})
     await call('PUT queues/c', { concurrency: 'invalid' })
-    for (const request of ['GET nothing', 'POST nowhere', 'PATCH queues/a']) await call(request)
+    for (const request of ['GET nothing', 'POST nowhere', 'POST queues/a']) await call(request)
     const scrape = await scrapeUntil((each) => each.value(TIMED, { method: 'GET', route: '/metrics' }))
     const put = { method: 'PUT', route: '/v1/queues/:queue' }
     const other = { method: '__other', route: '__other' }
