@@ -300,7 +300,16 @@ describe('jobs', () => {
     const { name } = await queues.set(uniqueName('kept'))
     await jobs.enqueue(name, 1)
     await expect(jobs.deleteMany(name, filter as never)).rejects.toThrow(InvalidRequestError)
-    expect(await jobs.deleteMany(name, { dryRun: true })).toEqual({ changed: 1, skipped: 0 })
+    expect(await jobs.deleteMany(name, { dryRun: true })).toMatchObject({ changed: 1, skipped: 0 })
+  })
+
+  it('deletes only the jobs that a dry run has counted', async () => {
+    const { queues, jobs } = connect()
+    const { name } = await queues.set(uniqueName('counted'))
+    await jobs.enqueue(name, 1)
+    const { selection } = await jobs.deleteMany(name, { dryRun: true })
+    await jobs.enqueue(name, 2)
+    expect(await jobs.deleteMany(name, { selection: selection! })).toEqual({ changed: 1, skipped: 0 })
   })
 
   it('accepts computed durations', async () => {

@@ -77,11 +77,22 @@ async def test_increments_with_keys_share_no_request_and_keep_their_fence(
     assert fenced["fence-token"] == "7"
 
 
+async def test_a_dry_run_returns_its_first_selection(client: AsyncMillrace, broker: FakeBroker) -> None:
+    broker.once["changeJobs"] = [
+        {"changed": 500, "skipped": 0, "next": "1-2", "selection": "2-10"},
+        {"changed": 3, "skipped": 0, "next": None, "selection": "3-20"},
+        {"changed": 3, "skipped": 0, "next": None},
+    ]
+    assert (await client.jobs.delete_many("mail", all=True, dry_run=True)).selection == "2-10"
+    assert (await client.jobs.delete_many("mail", selection="2-10")).selection is None
+
+
 async def test_a_bulk_action_follows_its_cursor(client: AsyncMillrace, broker: FakeBroker) -> None:
     broker.once["changeJobs"] = [
         {"changed": 500, "skipped": 1, "next": "1-2"},
         {"changed": 3, "skipped": 2, "next": None},
     ]
-    assert vars(await client.jobs.retry_many("mail", name="a")) == {"changed": 503, "skipped": 3}
+    result = await client.jobs.retry_many("mail", name="a")
+    assert vars(result) == {"changed": 503, "skipped": 3, "selection": None}
     first, second = broker.received["changeJobs"]
     assert second.body == first.body | {"cursor": "1-2", "name": "a"}

@@ -255,7 +255,10 @@ export const SERVICE_SCENARIOS: Scenarios = {
     await client.call('jobs.enqueue_many', { queue, payloads: Array(700).fill(1) })
     await client.enqueue(queue, { name: 'later', delay_ms: HOUR_MS })
     const change = (action: string, filter: object, options = {}) =>
-      client.call(`jobs.${action}_many`, { queue, filter, ...options })
+      client.call(`jobs.${action}_many`, { queue, filter, ...options }).then((result) => {
+        const { changed, skipped } = result as { changed: number; skipped: number }
+        return { changed, skipped }
+      })
     const expectCounts = async (counts: object) =>
       expect(await client.call('queues.get', { name: queue })).toMatchObject({ counts })
     expect(await change('delete', {}, { dry_run: true })).toEqual({ changed: 701, skipped: 0 })

@@ -112,6 +112,8 @@ export interface BulkResult {
   readonly changed: number
   /** The number of selected jobs whose state did not allow the action. */
   readonly skipped: number
+  /** Only for a dry run. Add it to the filter to change at most the jobs that were counted. */
+  readonly selection?: string
 }
 
 const FINISHED_STATES: readonly Job['state'][] = ['completed', 'failed', 'cancelled']
@@ -359,7 +361,7 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
     extra: readonly unknown[] = [],
   ): Promise<BulkResult> {
     rejectLooseFilter(filter)
-    const total = { changed: 0, skipped: 0 }
+    const total: { changed: number; skipped: number; selection?: string } = { changed: 0, skipped: 0 }
     for (let cursor: string | null = ''; cursor !== null; ) {
       const step: BulkJobResult = await this.#transport.request(
         'post /v1/queues/{queue}/job-actions',
@@ -368,6 +370,7 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
       )
       total.changed += step.changed
       total.skipped += step.skipped
+      if (step.selection !== undefined) total.selection ??= step.selection
       cursor = step.next
     }
     return total

@@ -559,7 +559,8 @@ class AsyncJobs(FenceableService):
         total = BulkResult(0, 0)
         while True:
             step = await self._call("POST", path("/v1/queues/{}/job-actions", queue), body)
-            total = BulkResult(total.changed + step["changed"], total.skipped + step["skipped"])
+            selection = total.selection or step.get("selection")
+            total = BulkResult(total.changed + step["changed"], total.skipped + step["skipped"], selection)
             if step["next"] is None:
                 return total
             body["cursor"] = step["next"]

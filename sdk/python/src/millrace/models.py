@@ -187,6 +187,8 @@ class BulkResult:
 
     changed: int
     skipped: int
+    selection: str | None = field(default=None, compare=False)
+    """Only for a dry run. Add it to the filters to change at most the jobs that were counted."""
 
 
 @dataclass(frozen=True)

@@ -120,6 +120,8 @@ class JobFilter(TypedDict, total=False):
     error_fingerprint: str
     since: datetime
     until: datetime
+    selection: str
+    """The `selection` of a dry run. It excludes the jobs that started to match later."""
 
 
 class ScheduleTarget(TypedDict, total=False):

@@ -66,6 +66,11 @@ public final class JobFilter extends Fields<JobFilter> {
     return with("until", time);
   }
 
+  /** Limits a bulk action to the jobs that a dry run has counted. See {@link BulkResult}. */
+  public JobFilter selection(String selection) {
+    return with("selection", selection);
+  }
+
   /** Makes a bulk action only count its jobs. */
   public JobFilter dryRun() {
     return with("dry_run", true);

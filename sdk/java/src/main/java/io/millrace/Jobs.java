@@ -20,7 +20,7 @@ public final class Jobs {
 
   private record Batch(List<EnqueuedJob> jobs) {}
 
-  private record BulkStep(long changed, long skipped, String next) {}
+  private record BulkStep(long changed, long skipped, String next, String selection) {}
 
   private final Transport transport;
   private final HeldLock fence;
@@ -281,7 +281,11 @@ public final class Jobs {
     for (String cursor = ""; cursor != null; ) {
       var body = filter.with("action", action).with("cursor", cursor).values;
       var step = call("POST", "/v1/queues/%s/job-actions", queue).body(body).read(BulkStep.class);
-      total = new BulkResult(total.changed() + step.changed(), total.skipped() + step.skipped());
+      total =
+          new BulkResult(
+              total.changed() + step.changed(),
+              total.skipped() + step.skipped(),
+              total.selection() == null ? step.selection() : total.selection());
       cursor = step.next();
     }
     return total;

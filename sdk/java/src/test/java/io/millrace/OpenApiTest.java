@@ -94,8 +94,8 @@ class OpenApiTest {
       assertEquals("1", String.valueOf(result));
     } else if (call.getName().equals("cancelByDeduplicationId")) {
       assertEquals(true, result);
-    } else if (result instanceof BulkResult) {
-      assertEquals(new BulkResult(1, 1), result);
+    } else if (result instanceof BulkResult bulk) {
+      assertEquals(new BulkResult(1, 1, bulk.selection()), result);
     } else if (result instanceof Optional<?> found) {
       assertTrue(found.isPresent());
     } else if (result instanceof LimitResult) {
