@@ -246,6 +246,11 @@ describe('set', () => {
     expect(await json('queue describe typo')).not.toHaveProperty('concurrency')
   })
 
+  it('names the path of a nested setting if --unset lacks it', async () => {
+    await json('queue set nested --attempts 5')
+    expect((await cli('queue set nested --unset attempts')).notes.join()).toContain('retry.attempts')
+  })
+
   it("keeps the expiry of an override although the CLI's clock is wrong", async () => {
     const before = await json('limit override set api skewed --limit 2 --expires-in 1h')
     const environment = { ...systemEnvironment, wallMs: () => systemEnvironment.wallMs() + 7_200_000 }

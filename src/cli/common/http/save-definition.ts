@@ -62,7 +62,7 @@ export async function saveDefinition<Definition, Result>(
     for (const path of unset)
       if (!removeField(base, path))
         throw usageError(
-          `cannot unset ${path}, because it is not set; the settings are: ${Object.keys(base).join(', ') || 'none'}`,
+          `cannot unset ${path}, because it is not set; the settings are: ${settingPaths(base).join(', ') || 'none'}`,
         )
     for (const path of resource.superseded ?? []) removeField(base, path)
     const changes = resource.changes(base as Partial<Definition>)
@@ -85,6 +85,14 @@ export async function saveDefinition<Definition, Result>(
       if (!hasHttpStatus(error, 412) || attempt === ATTEMPTS_MAX) throw error
     }
   }
+}
+
+/** Returns the names of the settings, with a dotted path for each member of a group such as `retry`. */
+function settingPaths(fields: Fields): string[] {
+  return Object.entries(fields).flatMap(([name, value]) => {
+    const members = typeof value === 'object' && !Array.isArray(value) ? Object.keys(value ?? {}) : []
+    return members.length === 0 ? name : members.map((member) => `${name}.${member}`)
+  })
 }
 
 /** Deletes the field at a dotted path, and returns whether it existed. */
