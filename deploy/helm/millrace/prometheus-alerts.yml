@@ -550,7 +550,7 @@ groups:
     rules:
       - alert: MillraceJobsFailing
         # The counter misses failures before the first scrape of a new leader or queue. The number of retained
-        # failed jobs shows those, but stops growing at the queue's retention limit.
+        # failed jobs shows those, but stops growing if the queue has a retention for failed jobs.
         expr: |
           sum by (job, queue) (increase(millrace_jobs_failed_total[15m])) > 0
             or max by (job, queue) (millrace_jobs{state="failed"}) > (
