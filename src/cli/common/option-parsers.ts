@@ -22,6 +22,13 @@ function parseAtLeast(min: number, text: string): number {
   return Number(text)
 }
 
+/** Parses a fencing token. After a restore, tokens are far above 2^31. */
+export function parseFencingToken(text: string): number {
+  if (!/^[1-9]\d{0,14}$/.test(text))
+    throw new InvalidArgumentError('expected a fencing token, which is a positive integer.')
+  return Number(text)
+}
+
 /** Parses an integer option with an optional sign. */
 export function parseInteger(text: string): number {
   const value = Number(text)

@@ -57,6 +57,9 @@ describe('millrace lock', () => {
     ['acquire a/b', 2, 'up to 200 letters, digits'],
     ['acquire a --ttl soon', 2, 'expected a duration such as'],
     ['acquire a --ttl 1ms', 2, 'ttl_ms must be >= 1000'],
+    ['release a 0', 2, 'expected a fencing token'],
+    ['release a 7000000000001', 1, 'the token is wrong'],
+    ['renew a 7000000000001', 1, 'the token is wrong'],
     ['release a 1', 1, 'the token is wrong, or its lease expired or was released'],
   ])('rejects "%s" with a helpful error', async (args, exitCode, message) => {
     const result = await cli(args)

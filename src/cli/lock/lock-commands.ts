@@ -5,7 +5,7 @@ import type { CliCommand } from '../common/command-runner.ts'
 import { countOption, fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
 import type { Output } from '../common/io/output.ts'
-import { parseCount, parseDurationMs } from '../common/option-parsers.ts'
+import { parseDurationMs, parseFencingToken } from '../common/option-parsers.ts'
 import { formatDuration, formatTimestamp } from '../common/time-arguments.ts'
 import { formatLock, type LockAcquireOptions, withAcquireOptions, withLockClient } from './lock-api.ts'
 import { defineLockRunCommand } from './run-command.ts'
@@ -96,12 +96,12 @@ export function addLockCommands(program: CliCommand): void {
     )
     .examples('millrace lock acquire report --owner alice --ttl 1m --wait 10s')
   command('renew <name>')
-    .argument('<token>', 'the fencing token printed by `lock acquire`', parseCount)
+    .argument('<token>', 'the fencing token printed by `lock acquire`', parseFencingToken)
     .description('extend the lease on a lock by its original TTL')
     .httpAction(lockRenew)
     .examples('millrace lock renew report 7')
   command('release <name>')
-    .argument('<token>', 'the fencing token printed by `lock acquire` or `lock describe`', parseCount)
+    .argument('<token>', 'the fencing token printed by `lock acquire` or `lock describe`', parseFencingToken)
     .description('release a lock')
     .httpAction(lockRelease)
     .details(

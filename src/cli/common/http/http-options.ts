@@ -1,5 +1,5 @@
 import type { CliCommand } from '../command-runner.ts'
-import { HTTP_DEFAULT, parseCount, parseHttpBrokers } from '../option-parsers.ts'
+import { HTTP_DEFAULT, parseFencingToken, parseHttpBrokers } from '../option-parsers.ts'
 
 /** Adds the `--http` option, which lists the brokers' HTTP addresses. */
 export function withHttpOption(command: CliCommand): CliCommand {
@@ -17,5 +17,5 @@ export function withHttpOption(command: CliCommand): CliCommand {
 export function withLockOptions(command: CliCommand): CliCommand {
   return command
     .option('--lock <name>', 'fail if your fencing token (--token) for this distributed lock is stale')
-    .option('--token <number>', 'your fencing token for the lock given with --lock', parseCount)
+    .option('--token <number>', 'your fencing token for the lock given with --lock', parseFencingToken)
 }
