@@ -56,3 +56,12 @@ it('reports only the levels that an upgrade raised', () => {
   const after = [at('millrace.version', 2), at('share.version', 2)]
   expect(describeUpgrade(before, after)).toBe('finalized millrace.version at level 2')
 })
+
+it('fails an upgrade that an older broker holds back', () => {
+  const brokers = [
+    { broker: 1, max: 2 },
+    { broker: 2, max: 1 },
+  ]
+  const features = [{ feature: 'millrace.version', level: 1, supportedLevel: 1, brokers }]
+  expect(() => describeUpgrade(features, features)).toThrow(/nothing was finalized.*broker 2 runs an older/)
+})

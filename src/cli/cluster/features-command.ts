@@ -6,6 +6,7 @@ import {
   type FeatureDescription,
   finalizeFeatures,
 } from '../../kafka-client/admin/feature-admin.ts'
+import { CliError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { toSnakeCase } from '../common/io/json-output.ts'
@@ -38,16 +39,26 @@ async function clusterFeatures(
   )
 }
 
-/** Reports which levels `--upgrade` raised, so that an upgrade that changed nothing does not look successful. */
+/**
+ * Reports which levels `--upgrade` raised, so that an upgrade that changed nothing does not look successful.
+ * @throws CliError if a broker with an older release holds a level back
+ */
 export function describeUpgrade(
   before: readonly FeatureDescription[],
   after: readonly FeatureDescription[],
 ): string {
   const previousLevels = new Map(before.map(({ feature, level }) => [feature, level]))
   const raised = after.filter(({ feature, level }) => level > (previousLevels.get(feature) ?? 0))
-  return raised.length === 0
-    ? 'nothing was finalized: the brokers have no higher feature level in common'
-    : `finalized ${raised.map(({ feature, level }) => `${feature} at level ${level}`).join(', ')}`
+  const summary =
+    raised.length === 0
+      ? 'nothing was finalized: the brokers have no higher feature level in common'
+      : `finalized ${raised.map(({ feature, level }) => `${feature} at level ${level}`).join(', ')}`
+  // A level that all brokers support is finalized, even if they have yet to report it.
+  const held = after.find(({ supportedLevel, brokers }) => brokers.some(({ max }) => max > supportedLevel))
+  if (held === undefined) return summary
+  throw new CliError(
+    `${summary}; for ${held.feature}, ${describeFeatureState(held)}: upgrade all brokers, and run the command again`,
+  )
 }
 
 /** Registers the `cluster features` command. */
