@@ -127,6 +127,16 @@ describe('dlq redrive', () => {
     expect(jsonOf(await cli('dlq list --json'))).toMatchObject([{ records: 3, pending: 0 }, {}])
   })
 
+  it.each([
+    ['--reason=', 2],
+    ['--record 0/0 --record 0/1', 3],
+    ['--record 7/0', 3],
+  ])('sends nothing for the selection %s', async (selection, exitCode) => {
+    await cli('produce billing.dlq --from-json', deadLetter('1', 'no', 1))
+    expect(await cli(`dlq redrive billing.dlq ${selection}`)).toMatchObject({ exitCode })
+    expect(await valuesIn('billing.retry')).toEqual([])
+  })
+
   it('leaves the records for other destinations pending with --only-to', async () => {
     await cli('produce billing.dlq --from-json', SPRING_DEAD_LETTER, deadLetter('1', 'no', 1))
     expect((await cli('dlq redrive billing.dlq --only-to billing.retry')).exitCode).toBe(0)

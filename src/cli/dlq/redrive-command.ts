@@ -1,7 +1,10 @@
 import { InvalidArgumentError } from 'commander'
 import { RateThrottle } from '../../base/rate-throttle.ts'
+import { findTopic } from '../../kafka-client/admin/topic-admin.ts'
+import { resolveOffsetRanges } from '../../kafka-client/consume/offset-lookup.ts'
 import { Redrive, type RedriveRange } from '../../kafka-client/retries/redrive.ts'
-import { CliError } from '../common/cli-error.ts'
+import { partitionKey } from '../../kafka-client/topic-partition.ts'
+import { CliError, EXIT_NOT_FOUND, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
@@ -23,6 +26,8 @@ interface RedriveOptions {
 /** Implements `dlq redrive`: sends each dead-lettered record back for reprocessing, exactly once. */
 async function dlqRedrive(session: CliSession, topic: string, options: RedriveOptions): Promise<void> {
   const { output, cluster } = session
+  if (options.reason === '') throw usageError('--reason is empty: pass a value, or omit it')
+  if (options.record !== undefined) await requireRecords(session, topic, options.record)
   const interrupted = session.interruptSignal()
   const throttle = options.rate === undefined ? null : new RateThrottle(session.io.environment, options.rate)
   const redrive = new Redrive(cluster, topic, {
@@ -70,6 +75,22 @@ async function dlqRedrive(session: CliSession, topic: string, options: RedriveOp
       `skipped ${formatCount(unroutableCount, 'record')} in ${topic} with no header that names the source topic: choose a destination with --to and run the redrive again`,
     )
   if (sent.length === 0) output.info(`no records to redrive from ${topic}`)
+}
+
+/** A mistyped position must not look like a record that was already redriven. */
+async function requireRecords({ cluster }: CliSession, topic: string, records: readonly RedriveRange[]) {
+  const partitions = (await findTopic(cluster, topic)).partitions
+    .filter(({ index }) => records.some(({ partition }) => partition === index))
+    .map(({ index }) => ({ topic, partition: index }))
+  const [starts, ends] = await resolveOffsetRanges(cluster, partitions)
+  for (const { partition, offset } of records) {
+    const key = partitionKey(topic, partition)
+    if (!starts.has(key) || offset < starts.get(key)! || offset >= ends.get(key)!)
+      throw new CliError(
+        `topic ${topic} has no record ${partition}/${offset}: list its records with 'millrace dlq describe'`,
+        EXIT_NOT_FOUND,
+      )
+  }
 }
 
 function collectRecords(text: string, previous: readonly RedriveRange[] = []): readonly RedriveRange[] {

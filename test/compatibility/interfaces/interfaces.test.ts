@@ -10,6 +10,8 @@ import { publicNames } from './public-names.ts'
 const ACCEPTED: Readonly<Record<string, string>> = {
   'PUT /v1/webhooks/{id} body.filter has a stricter minItems': 'an empty filter selected all records',
   'POST /v1/webhooks body.webhooks[].filter has a stricter minItems': 'as above',
+  'POST /v1/dead-letters/{topic}/redrive body.reason has a stricter minLength': 'as above',
+  'POST /v1/dead-letters/{topic}/redrive body.reason has another default': 'omitting it still selects all',
   'POST /v1/topics/{topic}/records body.headers[] no longer accepts other fields':
     'a misspelled value was dropped',
   'POST /v1/topics/{topic}/records body[].headers[] no longer accepts other fields': 'as above',

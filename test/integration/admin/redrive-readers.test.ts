@@ -204,6 +204,12 @@ describe("a webhook's dead letters", () => {
     await expectDelivered('race')
   })
 
+  test('stay pending if the reason that selects them is empty', async () => {
+    await failWebhook('blank')
+    expect((await api.call('POST', '/v1/dead-letters/blank.dlq/redrive', { reason: '' })).status).toBe(400)
+    expect(await countsOf('blank.dlq')).toMatchObject({ pending: 4 })
+  })
+
   test('stay pending if the webhook was deleted', async () => {
     await failWebhook('deleted')
     await call('DELETE', 'webhooks/deleted')

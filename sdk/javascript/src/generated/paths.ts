@@ -1080,7 +1080,7 @@ export type RedriveRange = {
 export type RedriveRequest = {
   /** The offsets to redrive. Default: all. */
   "ranges"?: (RedriveRange)[]
-  /** Select only dead letters whose failure reason contains this text. */
+  /** Redrive only dead letters whose failure reason contains this text. Default: all. */
   "reason"?: string
   /** The destination. Default: each record's `redrive_topic`. */
   "to"?: string

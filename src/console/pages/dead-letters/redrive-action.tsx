@@ -233,7 +233,12 @@ function RedriveOutcome({
   )
 }
 
-async function redrive(topic: string, request: RedriveRequest, signal: AbortSignal | null = null) {
+async function redrive(
+  topic: string,
+  { reason, ...rest }: RedriveRequest,
+  signal: AbortSignal | null = null,
+) {
+  const request: RedriveRequest = { ...rest, ...(reason ? { reason } : {}) }
   const counts = new Map<string, number>()
   const readers = new Map<string, Set<string | undefined>>()
   const unread = new Map<string, number>()

@@ -102,7 +102,10 @@ export const REDRIVE_REQUEST = exactObject('RedriveRequest', {
   required: [],
   properties: {
     ranges: arrayOf(RANGE, 'The offsets to redrive. Default: all.', { maxItems: 1000 }),
-    reason: REASON_FILTER,
+    reason: string('Redrive only dead letters whose failure reason contains this text. Default: all.', {
+      minLength: 1,
+      maxLength: 1024,
+    }),
     to: {
       ...TOPIC_PARAMETERS.topic,
       description: "The destination. Default: each record's `redrive_topic`.",
