@@ -34,6 +34,25 @@ describe('set', () => {
     expect(await queues.replace('mail', {})).not.toHaveProperty('retry')
   })
 
+  it.each(['broker', 'fake'])('turns atMostOnce off, and keeps any other policy, in a %s', async (kind) => {
+    const { queues } = kind === 'fake' ? new FakeMillrace() : millrace
+    const retryAfter = async (stored: object, retry = {}) => {
+      await queues.replace('once', stored)
+      return (await queues.set('once', { atMostOnce: false, retry })).retry
+    }
+    expect(await retryAfter({ atMostOnce: true, retry: { delayMs: 1 } })).toEqual({ delayMs: 1 })
+    expect(await retryAfter({ atMostOnce: true }, { attempts: 5 })).toEqual({ attempts: 5 })
+    for (const retry of [{ attempts: 1 }, { attempts: 5, stalls: 0 }])
+      expect(await retryAfter({ retry })).toEqual(retry)
+  })
+
+  it('resets no queue whose settings are missing or not awaited', async () => {
+    await millrace.queues.set('kept', { concurrency: 2 })
+    for (const settings of [undefined, null, Promise.resolve({}), new Map()] as never[])
+      await expect(millrace.queues.replace('kept', settings)).rejects.toBeInstanceOf(InvalidRequestError)
+    expect(await millrace.queues.get('kept')).toMatchObject({ concurrency: 2 })
+  })
+
   it('leaves a queue paused', async () => {
     await millrace.queues.set('paused')
     await millrace.queues.pause('paused')
@@ -91,6 +110,14 @@ describe('set', () => {
 describe('a scope without a value', () => {
   const first = (items: AsyncGenerator<unknown>) => items.next()
   const hook = { url: 'https://example.com', topics: ['a'] }
+
+  it('is an error in a list of values, and in an object without fields', async () => {
+    const { webhooks } = millrace
+    const filter = [{ header: 'tenant', notIn: [undefined as never] }]
+    await expect(webhooks.set('a', { ...hook, filter })).rejects.toThrow('contains undefined')
+    for (const scope of [Promise.resolve({ tenant: 'a' }), new URLSearchParams('tenant=a')] as never[])
+      await expect(first(webhooks.list(scope))).rejects.toThrow('expected a plain object')
+  })
 
   it.each([undefined, null, ''] as never[])('is an error: %j', async (missing) => {
     const { webhooks, jobs, queues, counters, schedules, limits } = millrace

@@ -1,3 +1,4 @@
+import { InvalidRequestError } from '../errors.ts'
 import type { Queue, QueueChanges, QueueSettings } from '../generated/models.ts'
 import type { Input } from '../transport/spelling.ts'
 import type { ListFilter, Transport } from '../transport/transport.ts'
@@ -18,7 +19,13 @@ export class Queues {
     ...extra: []
   ): Promise<Queue> {
     const body = 'atMostOnce' in Object(changes) ? expandAtMostOnce(changes) : changes
-    return this.#transport.request('patch /v1/queues/{queue}', { path: { queue }, extra, body })
+    const saved = await this.#transport.request('patch /v1/queues/{queue}', { path: { queue }, extra, body })
+    if (changes?.atMostOnce !== false) return saved
+    // `atMostOnce` is stored as one attempt and no stalls. Any other retry policy stays.
+    const { attempts, stalls } = changes.retry ?? {}
+    if (saved.retry?.stalls !== 0 || stalls !== undefined) return saved
+    if (attempts !== undefined) return this.set(queue, { unset: ['retry.stalls'] })
+    return saved.retry.attempts === 1 ? this.set(queue, { unset: ['retry.attempts', 'retry.stalls'] }) : saved
   }
 
   /** Like `set`, but the settings that you omit return to their defaults. The queue keeps its jobs. */
@@ -27,6 +34,10 @@ export class Queues {
     settings: Input<QueueSettings> & Pick<JobOptions, 'atMostOnce'>,
     ...extra: []
   ): Promise<Queue> {
+    if (settings === undefined || settings === null)
+      throw new InvalidRequestError(
+        `the settings of queue ${queue} are missing: pass {} to reset all of them`,
+      )
     const body = 'atMostOnce' in Object(settings) ? expandAtMostOnce(settings) : settings
     return this.#transport.request('put /v1/queues/{queue}', { path: { queue }, extra, body })
   }

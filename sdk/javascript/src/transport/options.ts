@@ -85,6 +85,10 @@ export function rejectUnknownOptions<Options extends object>(
     throw new InvalidRequestError(
       `expected an object with the options ${known.join(', ')}; got ${options === null ? null : typeof options}`,
     )
+  // A promise that lacks its `await`, a Map or URLSearchParams has no fields, so it would pass as `{}`.
+  const type = Object.prototype.toString.call(options).slice('[object '.length, -1)
+  if (['Promise', 'Map', 'URLSearchParams'].includes(type))
+    throw new InvalidRequestError(`expected a plain object with options; got a ${type}`)
   for (const name of Object.keys(options)) {
     if (known.includes(name as keyof Options)) continue
     const meant = known.find(
@@ -110,6 +114,9 @@ export function rejectEmptyFilters(filters: unknown, names?: readonly string[]):
       throw new InvalidRequestError(
         `the filter's ${name} must have a value, but ${isEmpty ? 'is empty' : `has the type ${typeof value}`}: pass one, or omit the field`,
       )
+    // JSON would turn it into null, which `notIn` never matches.
+    if (Array.isArray(value) && value.includes(undefined))
+      throw new InvalidRequestError(`the filter's ${name} contains undefined: pass a value for each item`)
   }
 }
 
