@@ -181,7 +181,7 @@ async function backupPrune(
 /** Registers the `backup` command and its subcommands. */
 export function addBackupCommands(program: CliCommand): void {
   const backup = program.command('backup').description('back up and restore a cluster')
-  withPartialOption(withHttpOption(withRepositoryArgument(backup.command('create'))))
+  withPartialOption(withHttpOption(withRepositoryArgument(backup.command('create')), false))
     .description('create an incremental backup of the whole cluster in a directory or in S3')
     .addOption(rateOption())
     .option(

@@ -267,7 +267,9 @@ async function backupSchedule(
 
 /** Registers the `backup schedule` command. */
 export function addBackupScheduleCommand(backup: CliCommand): void {
-  withRetentionOptions(withPartialOption(withHttpOption(withRepositoryArgument(backup.command('schedule')))))
+  withRetentionOptions(
+    withPartialOption(withHttpOption(withRepositoryArgument(backup.command('schedule')), false)),
+  )
     .description('create backups at an interval and prune old ones, until stopped')
     .option('--every <duration>', 'interval between the starts of two backups', parseDurationMs, 10_000)
     .addOption(rateOption())

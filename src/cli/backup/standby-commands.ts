@@ -318,7 +318,7 @@ export function addStandbyCommands(backup: CliCommand): void {
     .description('show how many seconds of writes a failover to this standby would lose')
     .localAction(backupStatus)
     .examples('millrace backup status --data /var/lib/millrace')
-  withStandbyOptions(withHttpOption(withRepositoryArgument(backup.command('promote'))))
+  withStandbyOptions(withHttpOption(withRepositoryArgument(backup.command('promote')), false))
     .description('planned switch: fence the primary and promote this standby, without losing a write')
     .option('--dry-run', 'only run the checks and show the plan')
     .option('--cancel', 'undo an interrupted switch, so that the primary accepts writes again')

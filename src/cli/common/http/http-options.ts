@@ -1,11 +1,15 @@
 import type { CliCommand } from '../command-runner.ts'
 import { HTTP_DEFAULT, parseFencingToken, parseHttpBrokers } from '../option-parsers.ts'
 
-/** Adds the `--http` option, which lists the brokers' HTTP addresses. */
-export function withHttpOption(command: CliCommand): CliCommand {
+/**
+ * Adds the `--http` option, which lists the brokers' HTTP addresses.
+ * @param usesSdkUrl Whether the command's `BrokerHttpClient` reads MILLRACE_URL.
+ */
+export function withHttpOption(command: CliCommand, usesSdkUrl = true): CliCommand {
+  const variables = usesSdkUrl ? '$MILLRACE_HTTP, $MILLRACE_URL,' : '$MILLRACE_HTTP'
   return command.option(
     '--http <host:port,...>',
-    `HTTP addresses of brokers; the first that responds is used (default: $MILLRACE_HTTP, $MILLRACE_URL, or ${HTTP_DEFAULT})`,
+    `HTTP addresses of brokers; the first that responds is used (default: ${variables} or ${HTTP_DEFAULT})`,
     parseHttpBrokers,
   )
 }
