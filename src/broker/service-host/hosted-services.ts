@@ -287,7 +287,7 @@ export class HostedServices implements ServiceHooks {
     if (service.issuesFencingTokens) this.#locks = { service, topic }
     if (service.linked) this.#linkable.push({ service, host, topic, delegated })
     if (service.workersReadTopics)
-      this.#workerRetentionGuards.push(new WorkerRetentionGuard(host.input, environment, this.owners))
+      this.#workerRetentionGuards.push(new WorkerRetentionGuard(host.input, environment))
     const readers =
       service.sources &&
       new SourceReaderManager(host.input, topic, service.sources, { ...dependencies, access })

@@ -1,6 +1,5 @@
 import { expect, it, vi } from 'vitest'
 import { ManualEnvironment } from '../../base/environment.ts'
-import type { SourceStart } from '../../state-machine/service/adapter/adapter-command.ts'
 import type { Partition } from '../partition/partition.ts'
 import { WorkerRetentionGuard } from './worker-retention-guard.ts'
 
@@ -51,32 +50,10 @@ it('workers are not queried for internal topics or if there is nothing to delete
   expect(createFixture(7, { topic: '__consumer_offsets' }).from()).toBeNull()
 })
 
-it('retention keeps the records of a paused webhook until a day after it resumes, unless the disk is nearly full', async () => {
-  let pausedFrom = 10
-  const service = {
-    partitionCount: 6,
-    // The worker dead-letters the records before `desiredStartOffset` at once.
-    neededByAny: async ({ isPausedOnly, desiredStartOffset }: SourceStart) =>
-      isPausedOnly ? pausedFrom : Math.max(10, desiredStartOffset),
-  }
-  const environment = new ManualEnvironment()
-  const stub = createFixture(10).partition
-  const partition = stub as unknown as Partition
-  const guard = new WorkerRetentionGuard(service, environment, { canPause: true })
-  expect(await guard.firstNeededOffset(partition)).toBe(10)
-  stub.isRetentionUrgent = true
-  expect(await guard.firstNeededOffset(partition)).toBe(40)
-  stub.isRetentionUrgent = false
-  pausedFrom = Number.POSITIVE_INFINITY
-  expect(await guard.firstNeededOffset(partition)).toBe(10)
-  environment.advance(24 * 3_600_000)
-  expect(await guard.firstNeededOffset(partition)).toBe(40)
-})
-
 it('retention keeps the scheduled calls of a paused webhook', async () => {
   const service = { partitionCount: 6, neededByAny: async () => 10 }
   const { partition } = createFixture(10, { topic: '__webhook_calls' })
-  const guard = new WorkerRetentionGuard(service, new ManualEnvironment(), { canPause: true })
+  const guard = new WorkerRetentionGuard(service, new ManualEnvironment())
   expect(await guard.firstNeededOffset(partition as unknown as Partition)).toBe(10)
 })
 

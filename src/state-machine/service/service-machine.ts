@@ -372,9 +372,9 @@ export interface InputCapability<Event, Command = never> {
 export interface RetentionCapability<Event> {
   /**
    * Returns the first offset at or after the log start offset that is still needed, or infinity if there is
-   * none. See also `SourceStart.isPausedOnly`.
+   * none.
    */
-  neededFrom(source: PartitionId, startOffset: number, isPausedOnly?: boolean): number
+  neededFrom(source: PartitionId, startOffset: number): number
   /**
    * Called if the records before `offset` have expired, but the machine still needs some. Its worker should
    * dead-letter those that it has not processed.

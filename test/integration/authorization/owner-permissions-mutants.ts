@@ -80,8 +80,8 @@ export const OWNER_MUTANTS: readonly (Mutant & { readonly scenario: string })[] 
   mutant(
     'retention deletes what a paused webhook has not read',
     'a webhook pauses',
-    'src/broker/service-host/worker-retention-guard.js',
-    '!this.#owners.canPause',
+    'src/extensions/webhooks/worker/record-expiry.js',
+    'nowMs - (this.#blockedSinceMs.get(id) ?? nowMs) >= BLOCKED_MS_MAX',
     'true',
   ),
 ]

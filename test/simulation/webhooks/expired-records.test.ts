@@ -3,6 +3,7 @@ import { WEBHOOK_ATTEMPTS_TOPIC } from '../../../src/extensions/webhooks/attempt
 import { textHeader } from '../../../src/protocol/record-fields.ts'
 import { DeliveryFixture, FAILED, OK } from './fixture.ts'
 
+const DAY_MS = 86_400_000
 const LONG_RETRY = { schedule_ms: [3_600_000] }
 
 /** Tells the service that the records before `offset` have expired, and returns the offset that it needs later. */
@@ -11,6 +12,14 @@ async function expire(fixture: DeliveryFixture, offset: number): Promise<number>
   fixture.leader.machine.expire(id, offset)
   await fixture.advance(4)
   return fixture.leader.machine.neededFrom(id)
+}
+
+/** Moves the worker's monotonic clock on by a day, without running the timers of that day. */
+async function passDay(fixture: DeliveryFixture): Promise<void> {
+  await fixture.advance(6)
+  const { process } = fixture.leader
+  const monotonicMs = process.monotonicMs.bind(process)
+  process.monotonicMs = () => monotonicMs() + DAY_MS
 }
 
 function recordsOf(fixture: DeliveryFixture, topic: string) {
@@ -70,12 +79,56 @@ it('keeps expired records and warns while the dead-letter topic cannot be create
   await fixture.advance(1)
   expect(await expire(fixture, 600)).toBe(0)
   expect(deadLetterOffsets(fixture, 'other')).toHaveLength(600)
-  expect(warningsOf(fixture)).toEqual(['blocked webhook-holds-records'])
+  expect(warningsOf(fixture)).toEqual(['blocked webhook-dead-letters-blocked'])
   fixture.topics.isFull = false
   expect(await expire(fixture, 600)).toBe(600)
   expect(recordsOf(fixture, 'failures')).toHaveLength(600)
   expect(warningsOf(fixture)).toEqual([])
 })
+
+it('misses expired records after a day without its dead-letter topic', async () => {
+  const fixture = new DeliveryFixture(() => OK)
+  fixture.topics.isFull = true
+  fixture.put('blocked', { dead_letter: 'failures' })
+  fixture.leader.command({ kind: 'pause', id: 'blocked' })
+  fixture.write(605)
+  await fixture.advance(1)
+  expect(await expire(fixture, 600)).toBe(0)
+  await passDay(fixture)
+  expect(await expire(fixture, 600)).toBe(600)
+  expect(webhookOf(fixture, 'blocked').missed).toMatchObject({ count: 0, unreadCount: 600 })
+})
+
+it.each([
+  ['another webhook may read them', 0],
+  ['every read is denied', 1],
+])(
+  'misses expired records after a day without a permission, and copies none if %s',
+  async (_, failureRate) => {
+    const fixture = new DeliveryFixture(() => FAILED)
+    fixture.put('denied', { retry: { schedule_ms: [2 * DAY_MS], jitter: 0 } })
+    fixture.write(3)
+    await fixture.advance(3)
+    const { access } = fixture.leader
+    access.denialOf = () => 'no permission'
+    access.version++
+    await fixture.advance(3)
+    fixture.write(7)
+    fixture.topics.faults = { ...fixture.topics.faults, failureRate }
+    expect(await expire(fixture, 8)).toBe(0)
+    expect(warningsOf(fixture)).toEqual(['denied webhook-dead-letters-blocked'])
+    await passDay(fixture)
+    expect(await expire(fixture, 8)).toBe(8)
+    const { count, unreadCount } = webhookOf(fixture, 'denied').missed!
+    expect([count + unreadCount, fixture.deadLetterCount]).toEqual([8, 0])
+
+    fixture.topics.faults = { ...fixture.topics.faults, failureRate: 0 }
+    access.denialOf = () => null
+    access.version++
+    await fixture.advance(3)
+    expect([fixture.requestTimes.get('denied')!.length, fixture.deadLetterCount]).toEqual([3 + 2, 0])
+  },
+)
 
 it('needs the unread records of a partition in which a full webhook has no cursor', async () => {
   const fixture = new DeliveryFixture(() => OK)

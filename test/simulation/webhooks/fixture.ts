@@ -49,6 +49,7 @@ export class DeliveryFixture {
     const definition: WebhookDefinition = {
       url: id,
       topics: ['orders'],
+      ...(overrides.tenant === undefined && { all_tenants: true }),
       retry: { profile: 'short', jitter: 0 },
       breaker: null,
       ...overrides,

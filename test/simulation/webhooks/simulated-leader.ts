@@ -63,6 +63,7 @@ export class SimulatedLeader {
   /** Creates the memory pools of the next leader. */
   openMemory = unlimitedMemory
   featureLevel = RELEASE_LEVEL_MAX
+  readonly access = { ...UNRESTRICTED_ACCESS }
   process: SimulatedProcess
   /** If set, every command from the worker is rejected with this reason. */
   rejection: Rejection | null = null
@@ -148,7 +149,7 @@ export class SimulatedLeader {
       ...this.#topics.portsFor(process),
       sender: this.#receivers.senderFor(process, () => process !== this.process || this.#worker === null),
       keyring: KEYRING,
-      access: UNRESTRICTED_ACCESS,
+      access: this.access,
       environment: process,
       logger: silentLogger,
     })

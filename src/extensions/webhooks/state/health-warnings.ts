@@ -22,14 +22,14 @@ const FULL: ResourceCondition = {
 }
 
 const BLOCKED: ResourceCondition = {
-  kind: 'webhook-holds-records',
+  kind: 'webhook-dead-letters-blocked',
   type: 'webhook',
-  label: 'webhooks that cannot write dead letters, so that retention keeps their undelivered records',
+  label: 'webhooks that cannot write dead letters, and after a day miss their expired records',
   nextStep:
     "Check the owner's permissions with 'millrace webhook describe', and that the dead-letter topic can be created. Delete the webhooks that you do not need.",
 }
 
-/** Yields the webhooks that lose undelivered records, soon will, or keep retention from deleting them. */
+/** Yields the webhooks that lose undelivered records, or soon will. */
 export function* undeliveredWarnings(store: WebhookStore): Iterable<ResourceWarning | null> {
   for (const [name, { webhook }] of store.entries()) {
     const usage = store.deadLetterUsage(webhook)

@@ -250,11 +250,9 @@ export class WebhookMachine
     return webhookMetricSamples(metric, this.store)
   }
 
-  neededFrom(source: PartitionId, _startOffset?: number, isPausedOnly = false): number {
-    const storedOffset = this.store.firstNeededOffset(source, isPausedOnly)
-    return isPausedOnly
-      ? storedOffset
-      : Math.min(storedOffset, this.store.retention?.neededFrom(source) ?? storedOffset)
+  neededFrom(source: PartitionId): number {
+    const storedOffset = this.store.firstNeededOffset(source)
+    return Math.min(storedOffset, this.store.retention?.neededFrom(source) ?? storedOffset)
   }
 
   expire(source: PartitionId, offset: number): void {

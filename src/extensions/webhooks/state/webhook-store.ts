@@ -289,17 +289,14 @@ export class WebhookStore {
     }
   }
 
-  /**
-   * Returns the lowest offset of a partition that a webhook may still read, or infinity if there is none. If
-   * `isDeniedOnly`, considers only webhooks that are paused for a missing permission.
-   */
-  firstNeededOffset(source: PartitionId, isDeniedOnly = false): number {
+  /** Returns the lowest offset of a partition that a webhook may still read, or infinity if there is none. */
+  firstNeededOffset(source: PartitionId): number {
     const key = partitionKey(source)
     let first = Number.POSITIVE_INFINITY
     // This runs for every partition in the cluster and there can be thousands of cursors, so check only those
     // that can match.
-    for (const [id, { cursors, replays }] of this.#webhooks.entries())
-      for (const name of isDeniedOnly && !this.denied.has(id) ? [] : [key, ...replays]) {
+    for (const [, { cursors, replays }] of this.#webhooks.entries())
+      for (const name of [key, ...replays]) {
         const cursor = cursors.get(name)
         if (cursor === undefined || (name !== key && partitionKey(cursor.source) !== key)) continue
         first = Math.min(first, firstOffsetNeededBy({ ...cursor, nextOffset: this.positionOf(cursor) }))

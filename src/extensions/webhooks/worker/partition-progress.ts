@@ -131,6 +131,8 @@ export class PartitionProgress {
   isRemoved = false
   /** Set while a scan reads expired records, which are dead-lettered instead of sent. */
   isExpiring = false
+  /** Below this offset, a record that cannot be read or dead-lettered is missed instead of waited for. */
+  abandonedOffset = 0
   #position: number
   #scan: ScanHandle | null = null
   readonly deliveries = new Map<number, WebhookDelivery>()
@@ -234,6 +236,11 @@ export class PartitionProgress {
   /** Includes a delivery's new retry state in the next cursor update. */
   markChanged(delivery: WebhookDelivery): void {
     this.#changed.add(delivery)
+  }
+
+  /** Passes the records before `offset` without reading them. No scan may be reading. */
+  skipTo(offset: number): void {
+    this.#position = offset
   }
 
   /** Includes the position in the next cursor update, even if no delivery has changed. */

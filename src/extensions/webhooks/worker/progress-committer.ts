@@ -50,6 +50,8 @@ interface CommitterDependencies extends WorkerContext<WebhookCommand, WebhookRep
 
 interface PendingDeadLetter {
   readonly progress: PartitionProgress
+  /** The offset of the delivery in its cursor. */
+  readonly offset: number
   deadLetter: DeadLetter
   /**
    * The history entry of the final attempt. It is committed together with the dead letter, because until then
@@ -300,6 +302,7 @@ export class ProgressCommitter {
       this.disableIfFull(webhook)
       this.#pending.deadLetters.push({
         progress,
+        offset: delivery.offset,
         deadLetter,
         historyRecord,
         statusEvent,
@@ -347,6 +350,7 @@ export class ProgressCommitter {
 
   async #commit(): Promise<void> {
     if (this.#isClosed) return
+    this.#discardAbandoned()
     for (const [progress, discarded] of this.#discarded) this.#logMissed(progress, discarded, discarded)
     this.#discarded.clear()
     const batch = this.#takeBatch()
@@ -414,8 +418,10 @@ export class ProgressCommitter {
     if (wasFull && !this.isFull) this.#dependencies.onCapacity()
   }
 
-  #canWrite({ owner, topic }: DeadLetter): boolean {
-    return this.#dependencies.access.mayWrite(owner, topic)
+  /** A webhook that lacks any permission copies nothing, because the record may have been read for another webhook. */
+  #canWrite({ deadLetter: { owner, topic }, progress }: PendingDeadLetter): boolean {
+    const { access, store } = this.#dependencies
+    return access.mayWrite(owner, topic) && (progress.isRemoved || !store.denied.has(progress.dispatcher.id))
   }
 
   /**
@@ -439,7 +445,19 @@ export class ProgressCommitter {
       this.#dirty.size + pauses.size + failing.size + queuedCount + this.#pending.statusEvents.length
     if (count > 0 || deadLetters.length === 0) return count > 0
     const accepts = this.#createCapacityCheck()
-    return deadLetters.some(({ deadLetter }) => accepts(deadLetter) === true && this.#canWrite(deadLetter))
+    return deadLetters.some((entry) => accepts(entry.deadLetter) === true && this.#canWrite(entry))
+  }
+
+  /** Gives up the dead letters that are still blocked although retention has stopped waiting for them. */
+  #discardAbandoned(): void {
+    const accepts = this.#createCapacityCheck()
+    for (const entry of this.#pending.deadLetters.splice(0)) {
+      const { progress, offset, deadLetter } = entry
+      if (offset < progress.abandonedOffset && (accepts(deadLetter) === null || !this.#canWrite(entry))) {
+        this.recordMissed(progress, offset, offset + 1)
+        entry.onSubmitted()
+      } else this.#pending.deadLetters.push(entry)
+    }
   }
 
   /**
@@ -457,7 +475,7 @@ export class ProgressCommitter {
     const accepts = this.#createCapacityCheck()
     for (const entry of deadLetters) {
       const { progress } = entry
-      if (!this.#canWrite(entry.deadLetter)) {
+      if (!this.#canWrite(entry)) {
         if (progress.isRemoved) {
           entry.onSubmitted()
           continue
@@ -466,7 +484,7 @@ export class ProgressCommitter {
         entry.deadLetter = addressDeadLetter(progress, entry.deadLetter.record)
       }
       const isAccepted = accepts(entry.deadLetter)
-      const isWritable = isAccepted === true && this.#canWrite(entry.deadLetter)
+      const isWritable = isAccepted === true && this.#canWrite(entry)
       if (isAccepted === null)
         this.#dependencies.lookups.createTopic(entry.deadLetter.topic, entry.deadLetter.owner, true)
       if (isAccepted === null) this.#waitingForTopic.add(progress.dispatcher.id)

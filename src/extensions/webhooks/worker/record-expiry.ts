@@ -30,6 +30,8 @@ interface ExpiryDependencies extends Omit<WorkerContext<never, never>, 'submit'>
 const CHECK_INTERVAL_MS = 5_000
 /** A dead letter is counted when it is committed, and can take this long to reach its topic. */
 const WRITE_DELAY_MS = 10_000
+/** How long retention waits for a webhook that cannot write dead letters, so that an operator can repair it. */
+const BLOCKED_MS_MAX = 24 * 3_600_000
 
 /**
  * Moves a webhook's undelivered records to its dead-letter topic before retention deletes them. Also keeps the default
@@ -40,10 +42,13 @@ export class RecordExpiry implements WorkerRetention {
   readonly #task: PeriodicTask
   /** The dead-letter topics whose default retention is being turned off. */
   readonly #unprotectedTopics = new Set<Uuid>()
+  /** The monotonic time since which a webhook cannot write dead letters. */
+  #blockedSinceMs = new Map<string, number>()
 
   constructor(dependencies: ExpiryDependencies) {
     this.#dependencies = dependencies
     this.#task = new PeriodicTask(dependencies.environment, CHECK_INTERVAL_MS, () => {
+      this.#trackBlocked()
       this.#unprotectedTopics.clear()
       for (const [, { webhook }] of dependencies.store.entries()) this.keepDeadLetterTopic(webhook)
       return this.#releaseHandled()
@@ -70,28 +75,50 @@ export class RecordExpiry implements WorkerRetention {
     return store.denied.has(id) || committer.isWaitingForTopic(id)
   }
 
+  #trackBlocked(): void {
+    const { environment, running } = this.#dependencies
+    const blocked = [...running.keys()].filter((id) => this.isBlocked(id))
+    const nowMs = environment.monotonicMs()
+    this.#blockedSinceMs = new Map(blocked.map((id) => [id, this.#blockedSinceMs.get(id) ?? nowMs]))
+  }
+
   expire(source: PartitionId, offset: number): void {
     // The state machine calls this while it decides a command.
     this.#dependencies.environment.defer(() => this.#expire(partitionKey(source), offset))
   }
 
   #expire(key: string, offset: number): void {
-    const { running, scans, sourceTopics, store } = this.#dependencies
+    const { environment, running, sourceTopics, store } = this.#dependencies
     if (this.#task.isClosed) return
+    const nowMs = environment.monotonicMs()
     const behind: PartitionProgress[] = []
     for (const [id, { dispatcher, partitions }] of running) {
-      if (store.denied.has(id)) continue
+      const isAbandoned = nowMs - (this.#blockedSinceMs.get(id) ?? nowMs) >= BLOCKED_MS_MAX
+      if (store.denied.has(id) && !isAbandoned) continue
       for (const name of [key, ...(store.get(id)?.replays ?? [])]) {
         const progress = partitions.get(name)
         if (progress === undefined || partitionKey(progress.source) !== key) continue
         // These records are dead letters already.
         const topics = deadLetterTopicsOf(dispatcher.webhook.definition)
         if (topics.some((topic) => sourceTopics.find(topic)?.topicId === progress.source.topicId)) continue
+        if (isAbandoned) progress.abandonedOffset = offset
         dispatcher.expire(progress, offset)
         if (!progress.isExpiring && progress.position < endOf(progress, offset)) behind.push(progress)
       }
     }
-    for (const [end, group] of groupBy(behind, (progress) => endOf(progress, offset)))
+    this.#pass(behind, key, offset)
+  }
+
+  /** Moves webhooks past the expired records that they have not read. One that lacks a permission misses them. */
+  #pass(behind: readonly PartitionProgress[], key: string, offset: number): void {
+    const { committer, scans, store } = this.#dependencies
+    const readers: PartitionProgress[] = []
+    for (const progress of behind)
+      if (store.denied.has(progress.dispatcher.id)) {
+        committer.recordMissed(progress, progress.position, endOf(progress, offset))
+        progress.skipTo(endOf(progress, offset))
+      } else readers.push(progress)
+    for (const [end, group] of groupBy(readers, (progress) => endOf(progress, offset)))
       scans.get(key)?.readExpired(group, end)
   }
 

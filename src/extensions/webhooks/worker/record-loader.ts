@@ -11,8 +11,11 @@ import { restoreDeadLetter } from './dead-letter.ts'
 import type { PartitionProgress, WebhookDelivery } from './partition-progress.ts'
 import type { DeliveryRecordCache } from './record-cache.ts'
 
-/** Receives a record as it is stored and as webhooks may act on it, or nothing if it was deleted. */
-type Waiter = (found?: { readonly stored: SourceRecord; readonly record: SourceRecord }) => void
+/** A delivery whose record is being read, and the function that receives the record, or null if it was deleted. */
+interface Waiter {
+  readonly delivery: WebhookDelivery
+  resolve(record: SourceRecord | null): void
+}
 
 interface PendingReads {
   readonly source: PartitionId
@@ -66,15 +69,7 @@ export class RecordLoader {
     }))
     pending.requesters.add(progress)
     return new Promise((resolve) => {
-      getOrCreate(pending.waiters, offset, () => []).push((found) =>
-        resolve(
-          found === undefined
-            ? null
-            : progress.deadLetters === null
-              ? found.record
-              : restore(delivery, found.stored),
-        ),
-      )
+      getOrCreate(pending.waiters, offset, () => []).push({ delivery, resolve })
       // This comes last, because `ManualEnvironment` runs the callback immediately.
       if (!isReading) this.#environment.defer(() => void this.#read(key, pending))
     })
@@ -86,23 +81,22 @@ export class RecordLoader {
       const offsets = [...waiters.keys()].sort((a, b) => a - b).slice(0, OFFSETS_PER_READ_MAX)
       const found = await this.#lookups.find(source, offsets, actors)
       if (found === null) {
-        // The lookup would be denied forever if it is only for webhooks that were deleted while they were
-        // paused.
-        if ([...requesters].every((progress) => progress.isRemoved)) resolveAsDeleted(waiters)
+        // The lookup can be denied forever, such as for a webhook that was deleted while it was paused.
+        resolveAsDeleted(
+          waiters,
+          ({ progress, offset }) => progress.isRemoved || offset < progress.abandonedOffset,
+        )
         await sleep(this.#environment, RETRY_DELAY_MS)
         continue
       }
-      const records = new Map(
-        found.records.map((stored) => [
-          stored.offset,
-          { stored, record: withoutForgedHeaders(stored, this.#keyring) },
-        ]),
-      )
+      const records = new Map(found.records.map((stored) => [stored.offset, stored]))
       for (const offset of offsets) {
         if (offset >= found.endOffset) break
-        const resolvers = waiters.get(offset)
+        const stored = records.get(offset)
+        const record = stored === undefined ? null : withoutForgedHeaders(stored, this.#keyring)
+        for (const { delivery, resolve } of waiters.get(offset) ?? [])
+          resolve(stored && delivery.progress.deadLetters ? restore(delivery, stored) : record)
         waiters.delete(offset)
-        for (const resolve of resolvers ?? []) resolve(records.get(offset))
       }
     }
     this.#pending.delete(key)
@@ -119,9 +113,15 @@ function restore(delivery: WebhookDelivery, letter: SourceRecord): SourceRecord 
   return record
 }
 
-function resolveAsDeleted(waiters: PendingReads['waiters']): void {
-  for (const resolvers of waiters.values()) for (const resolve of resolvers) resolve()
-  waiters.clear()
+function resolveAsDeleted(waiters: PendingReads['waiters'], isSelected = (_: WebhookDelivery) => true): void {
+  for (const [offset, all] of waiters) {
+    const kept: Waiter[] = []
+    for (const waiter of all)
+      if (isSelected(waiter.delivery)) waiter.resolve(null)
+      else kept.push(waiter)
+    if (kept.length === 0) waiters.delete(offset)
+    else waiters.set(offset, kept)
+  }
 }
 
 const PREFETCH_MAX = 100

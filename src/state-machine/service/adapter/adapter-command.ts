@@ -91,11 +91,6 @@ export interface SourceStart {
   readonly desiredStartOffset: number
   /** True if the service no longer reads this partition, and so needs none of its unconsumed records. */
   readonly isFormer?: boolean
-  /**
-   * If true, considers only the records needed by definitions that are paused because of a missing
-   * permission.
-   */
-  readonly isPausedOnly?: boolean
   /** True if a client requested deletion of the records before `startOffset`. */
   readonly isClientDeletion?: boolean
 }

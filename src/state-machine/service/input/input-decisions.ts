@@ -95,17 +95,17 @@ export function decideSourceStart<Command, Event, Reply>(
   requestId: number,
   context: ServiceContext,
 ): AdapterDecision<Command, Event, Reply> {
-  const { source, startOffset, desiredStartOffset, isFormer, isClientDeletion = false, isPausedOnly } = start
+  const { source, startOffset, desiredStartOffset, isFormer, isClientDeletion = false } = start
   // Unconsumed records are still needed, unless the service no longer reads this source.
   const consumedOffset = isFormer ? Number.POSITIVE_INFINITY : (adapter.inbox.positionOf(source)?.offset ?? 0)
   const neededFrom = Math.min(
     consumedOffset,
-    adapter.machine.retention?.neededFrom(source, startOffset, isPausedOnly) ?? consumedOffset,
+    adapter.machine.retention?.neededFrom(source, startOffset) ?? consumedOffset,
   )
   const events =
     adapter.machine.retention?.references?.deletedBefore(source, startOffset, isClientDeletion) ?? []
   const isPartial = events.length > 0
-  if (Math.max(neededFrom, startOffset) < desiredStartOffset && isPausedOnly !== true)
+  if (Math.max(neededFrom, startOffset) < desiredStartOffset)
     adapter.machine.retention?.expire?.(source, desiredStartOffset)
   if (neededFrom < desiredStartOffset)
     adapter.machine.retention?.references?.relocateRecords(source, startOffset, desiredStartOffset, context)
