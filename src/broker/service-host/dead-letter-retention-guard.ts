@@ -1,22 +1,23 @@
+import { setNewest } from '../../base/collections.ts'
 import { calendarMs } from '../../base/environment.ts'
-import { boundedString, integerInRange, objectOf } from '../../base/peer-schemas.ts'
 import type { ResourceCondition, ResourceWarning } from '../../model/broker/health-report.ts'
-import { DEAD_LETTER_TOPIC_NAME, redriveGroupId } from '../../model/formats/dead-letter-topics.ts'
-import { TOPIC_NAME_LENGTH_MAX } from '../../model/formats/topic-name.ts'
+import type { RedriveProgress } from '../../model/broker/redrive.ts'
+import { DEAD_LETTER_TOPIC_NAME } from '../../model/formats/dead-letter-topics.ts'
+import { RedrivenOffsets } from '../../model/formats/redriven-offsets.ts'
+import { WEBHOOK_ENDPOINT_HEADER } from '../../model/formats/scheduled-webhook-records.ts'
+import { headerText } from '../../protocol/record-fields.ts'
 import type { DeadLetterTopics, SourceTopics } from '../../state-machine/service/input/source-topics.ts'
-import type { GroupCoordinator } from '../coordinator/group-coordinator.ts'
 import { dynamicOption } from '../metadata/dynamic-option.ts'
-import { releaseLevelOf } from '../metadata/features.ts'
-import { OFFSETS_TOPIC } from '../metadata/internal-topics.ts'
 import { alterConfigsCommand } from '../metadata/metadata-command.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { acceptsDeadLetters } from '../options/dead-letter-options.ts'
 import type { Partition } from '../partition/partition.ts'
-import { type LeaderRouting, registerLeaderQuery, type SourceDependencies } from './partition-leader-query.ts'
+import type { LeaderRouting, SourceDependencies } from './partition-leader-query.ts'
 
-/** The feature level from which every broker serves the `redrive-progress` request. */
-const PROGRESS_REQUEST_LEVEL = 2
+/** The number of pages that one search for a webhook's dead letter reads. The next search continues from there. */
+const SEARCH_PAGES_MAX = 100
+const SEARCH_POSITIONS_MAX = 10_000
 
 const LARGE: ResourceCondition = {
   kind: 'dead-letters-large',
@@ -26,15 +27,10 @@ const LARGE: ResourceCondition = {
     "Redrive the dead letters with 'millrace dlq redrive', delete them with 'millrace records delete', or set retention.ms on the topic.",
 }
 
-const isProgressRequest = objectOf({
-  topic: boundedString(TOPIC_NAME_LENGTH_MAX),
-  partition: integerInRange(0),
-})
-
 /** The broker components that `DeadLetterRetentionGuard` depends on. */
 export interface DeadLetterDependencies extends LeaderRouting, SourceDependencies {
   readonly options: BrokerOptions
-  readonly coordinator: GroupCoordinator
+  readonly redriveProgress: RedriveProgress
 }
 
 /**
@@ -46,21 +42,16 @@ export interface DeadLetterDependencies extends LeaderRouting, SourceDependencie
 export class DeadLetterRetentionGuard implements DeadLetterTopics {
   readonly bytesMax: () => number
   readonly #dependencies: DeadLetterDependencies
-  readonly #endOf: SourceTopics['endOf']
-  readonly #queryProgress
+  readonly #topics: Pick<SourceTopics, 'endOf' | 'read'>
+  /** For a partition and a webhook, an offset before which the webhook has no pending dead letter. */
+  readonly #searchedOffsets = new Map<string, number>()
   /** The topics for which `keep` is changing the config. */
   readonly #altering = new Set<string>()
 
-  constructor(dependencies: DeadLetterDependencies, endOf: SourceTopics['endOf']) {
+  constructor(dependencies: DeadLetterDependencies, topics: Pick<SourceTopics, 'endOf' | 'read'>) {
     this.#dependencies = dependencies
-    this.#endOf = endOf
+    this.#topics = topics
     this.bytesMax = dynamicOption('dead.letter.bytes.max', dependencies.options, dependencies.metadata)
-    this.#queryProgress = registerLeaderQuery(
-      dependencies,
-      'redrive-progress',
-      isProgressRequest,
-      (_, query) => this.#localProgress(query.topic, query.partition),
-    )
   }
 
   /** Returns the first offset that retention must keep, or null if normal retention applies. */
@@ -72,9 +63,9 @@ export class DeadLetterRetentionGuard implements DeadLetterTopics {
     if (partition.startOffsetAfterRetention(nowMs) === startOffset) return Promise.resolve(startOffset)
     // At the time 0 no record is too old, so only the size limit counts.
     const sizeLimitOffset = topic.configs.has('retention.bytes') ? partition.startOffsetAfterRetention(0) : 0
-    return this.#firstPendingOffset(topic.name, partition.index).then((offset) =>
-      Math.max(offset ?? 0, sizeLimitOffset),
-    )
+    return this.#dependencies.redriveProgress
+      .read(topic.name, partition.index)
+      .then((redriven) => Math.max(redriven?.firstPending ?? 0, sizeLimitOffset))
   }
 
   /** Yields the dead-letter topics that have grown large and that no retention limits. */
@@ -102,13 +93,13 @@ export class DeadLetterRetentionGuard implements DeadLetterTopics {
     return true
   }
 
-  async pendingAgeMs(name: string): Promise<number | null> {
+  async pendingAgeMs(name: string, webhook: string): Promise<number | null> {
     const topic = this.#dependencies.metadata.image.topics.get(name)
     if (topic === undefined) return 0
     let ageMs = 0
     for (const { index: partition } of topic.partitions) {
-      const offset = await this.#firstPendingOffset(name, partition)
-      const end = await this.#endOf({ topicId: topic.id, partition }, offset ?? 0)
+      const offset = await this.#firstPendingOffset(topic, partition, webhook)
+      const end = await this.#topics.endOf({ topicId: topic.id, partition }, offset)
       if (end === null) return null
       ageMs = Math.max(ageMs, end.lagMs)
     }
@@ -122,26 +113,22 @@ export class DeadLetterRetentionGuard implements DeadLetterTopics {
       : null
   }
 
-  /** Resolves to the offset below which all records of a partition were redriven, or to null if that is unknown. */
-  async #firstPendingOffset(topic: string, partition: number): Promise<number | null> {
-    const { coordinator, metadata } = this.#dependencies
-    const groupId = redriveGroupId(topic)
-    const topicId = metadata.image.topics.get(OFFSETS_TOPIC)?.id
-    const index = coordinator.host.partitionOf(groupId)
-    if (topicId === undefined || index === null) return 0
-    if (!coordinator.host.isLeaderFor(groupId) && releaseLevelOf(metadata.image) < PROGRESS_REQUEST_LEVEL)
-      return null
-    return this.#queryProgress({ topicId, partition: index }, { topic, partition })
-  }
-
-  async #localProgress(topic: string, partition: number): Promise<number | null> {
-    const reply = await this.#dependencies.coordinator.fetchOffsets({
-      kind: 'fetch-offsets',
-      groupId: redriveGroupId(topic),
-      topics: [{ topic, partitions: [partition] }],
-      requireStable: false,
-    })
-    return 'rejected' in reply ? null : Math.max(0, reply.topics[0]?.partitions[0]?.offset ?? 0)
+  /** Resolves to the offset of a webhook's first pending dead letter, or to where the search for it has stopped. */
+  async #firstPendingOffset({ id: topicId, name }: TopicImage, partition: number, webhook: string): Promise<number> {
+    const redriven = (await this.#dependencies.redriveProgress.read(name, partition)) ?? new RedrivenOffsets(0)
+    const key = `${topicId} ${partition} ${webhook}`
+    let offset = Math.max(redriven.firstPending, this.#searchedOffsets.get(key) ?? 0)
+    for (let pageCount = 0; pageCount < SEARCH_PAGES_MAX; pageCount++) {
+      const page = await this.#topics.read({ topicId, partition }, offset, () => [])
+      if (page === null || page.endOffset <= offset) break
+      const pending = page.records.find(
+        (record) => !redriven.has(record.offset) && headerText(record.headers, WEBHOOK_ENDPOINT_HEADER) === webhook,
+      )
+      offset = pending?.offset ?? page.endOffset
+      if (pending !== undefined) break
+    }
+    setNewest(this.#searchedOffsets, key, offset, SEARCH_POSITIONS_MAX)
+    return offset
   }
 }
 

@@ -10,7 +10,7 @@ import type { LockTokenRange } from '../../model/broker/fencing-token.ts'
 import type { HealthProblem, ResourceWarning } from '../../model/broker/health-report.ts'
 import type { Isolation } from '../../model/broker/isolation.ts'
 import type { OutboxQuery, OutboxSnapshot } from '../../model/broker/outboxes.ts'
-import type { Redelivery, RedeliveryResult, RedriveProgress } from '../../model/broker/redrive.ts'
+import type { Redelivery, RedeliveryResult } from '../../model/broker/redrive.ts'
 import type { Keyring } from '../../model/security/keyring.ts'
 import { BATCH_HEADER_BYTES } from '../../protocol/record-batch.ts'
 import { encodeBatch } from '../../protocol/records.ts'
@@ -104,7 +104,6 @@ interface HostedServicesDependencies extends DeadLetterDependencies {
   readonly keyring: Keyring
   /** Returns the base URL of webhook portal links, or null if none is configured. */
   readonly portalUrl: () => string | null
-  readonly redriveProgress?: RedriveProgress
   readonly isolation: Isolation
   readonly fileSystem: FileSystem
   readonly descriptors?: DescriptorBudget
@@ -170,7 +169,7 @@ export class HostedServices implements ServiceHooks {
       ...registerSourceQueries(dependencies),
       findByKeys: registerKeySearch(dependencies, indexBytesMax),
     }
-    this.#deadLetterGuard = new DeadLetterRetentionGuard(dependencies, this.#queries.endOf)
+    this.#deadLetterGuard = new DeadLetterRetentionGuard(dependencies, this.#queries)
     this.#records = new RecordLookup(dependencies)
     this.#queryLinkStatus = registerLeaderQuery(
       dependencies,

@@ -58,21 +58,37 @@ export function registerRedriveProgress(
     })
     return 'rejected' in reply ? null : (reply.topics[0]?.partitions[0] ?? null)
   })
+  const isEnabled = () => releaseLevelOf(metadata.image) >= REDRIVE_IN_PLACE_LEVEL
+
+  async function send(
+    topic: string,
+    partition: number,
+    added: RedrivenOffsets,
+  ): Promise<RedrivenOffsets | null> {
+    const groupId = redriveGroupId(topic)
+    const topicId = metadata.image.topics.get(OFFSETS_TOPIC)?.id
+    const index = coordinator.host.partitionOf(groupId)
+    if (topicId === undefined || index === null) return null
+    // An older broker does not serve the request.
+    if (!isEnabled() && !coordinator.host.isLeaderFor(groupId)) return null
+    const update = { topic, partition, offset: added.firstPending, metadata: added.metadata }
+    const stored = await query({ topicId, partition: index }, update)
+    return stored && new RedrivenOffsets(Math.max(0, stored.offset), stored.metadata)
+  }
+
   return {
     get isEnabled() {
-      return releaseLevelOf(metadata.image) >= REDRIVE_IN_PLACE_LEVEL
+      return isEnabled()
     },
+    read: (topic, partition) => send(topic, partition, new RedrivenOffsets(0)),
     async update(topic, partition, offsets) {
       const added = new RedrivenOffsets(0)
       added.addEach(offsets)
-      const update = { topic, partition, offset: added.firstPending, metadata: added.metadata }
       const deadlineMs = environment.monotonicMs() + TIMEOUT_MS
       do {
         await coordinator.host.ensureTopic()
-        const topicId = metadata.image.topics.get(OFFSETS_TOPIC)?.id
-        const index = coordinator.host.partitionOf(redriveGroupId(topic))
-        const stored = topicId && index !== null && (await query({ topicId, partition: index }, update))
-        if (stored) return new RedrivenOffsets(Math.max(0, stored.offset), stored.metadata)
+        const stored = await send(topic, partition, added)
+        if (stored !== null) return stored
         await sleep(environment, RETRY_DELAY_MS)
       } while (environment.monotonicMs() < deadlineMs)
       return null

@@ -37,6 +37,8 @@ export type RedeliveryResult =
 export interface RedriveProgress {
   /** False below `REDRIVE_IN_PLACE_LEVEL`. */
   readonly isEnabled: boolean
+  /** Resolves to the redriven offsets of a partition, or to null if they are unknown now. Creates no topic. */
+  read(topic: string, partition: number): Promise<RedrivenOffsets | null>
   /**
    * Marks up to 1,000 dead letters at `added` as redriven, if the committed offset has room for them. Resolves to all redriven
    * offsets of the partition, or to null if the group coordinator stays unavailable.

@@ -105,6 +105,21 @@ it('a size limit waits for the release too', async () => {
   expect(await restored.recordCount()).toBe(0)
 })
 
+it('redriven dead letters wait for the release too, and pending ones stay after it', async () => {
+  const { broker, cli, backups } = await startLastMonth()
+  for (const topic of ['handled.dlq', 'pending.dlq']) await cli(`produce ${topic}`, ['a\n'])
+  await cli('group reset-offsets handled.dlq.redrive --topic handled.dlq --to latest --execute')
+  await backups.takeFrom(broker)
+  const restored = await startToday(await backups.restore(), { 'offsets.retention.minutes': '100000' })
+  const counts = async () => {
+    await restored.cluster.pass(3_000)
+    return [await restored.recordCount('handled.dlq'), await restored.recordCount('pending.dlq')]
+  }
+  expect(await counts()).toEqual([1, 1])
+  await restored.release()
+  expect(await counts()).toEqual([0, 1])
+})
+
 it('an import of partition directories puts retention on hold once', async () => {
   const { broker } = await startLastMonth()
   await broker.stop()

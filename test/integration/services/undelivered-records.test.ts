@@ -51,7 +51,7 @@ async function untilStart(topic: string, offset: number): Promise<void> {
   while ((await offsetsOf(topic))[0]! < offset) await cluster.pass(500)
 }
 
-async function warningKindsOf({ broker, client }: Member): Promise<string[]> {
+async function warningsOf({ broker, client }: Member) {
   const resource = {
     resourceType: 4,
     resourceName: String(broker.broker.nodeId),
@@ -59,7 +59,7 @@ async function warningKindsOf({ broker, client }: Member): Promise<string[]> {
   }
   const query = { resources: [resource], includeSynonyms: false, includeDocumentation: false }
   const { results } = await cluster.done(client.call('DescribeConfigs', 4, query))
-  return (JSON.parse(results[0]!.configs[0]!.value!) as HealthReport).brokerWarnings.map(({ kind }) => kind)
+  return (JSON.parse(results[0]!.configs[0]!.value!) as HealthReport).brokerWarnings
 }
 
 async function pausedWebhook(topic: string, settings: object = {}): Promise<void> {
@@ -110,6 +110,8 @@ it('a webhook shows what it has missed at the limit of its dead letters', async 
   await pausedWebhook('large')
   for (let count = 0; count < 5; count++) await cluster.produce('large', 'x'.repeat(6_000))
   await untilStart('large', 5)
+  // The committed dead letters can still be on their way to their topic.
+  await cluster.pass(1_000)
   expect(await offsetsOf('large.dlq')).toEqual([0, 2])
   expect((await request('GET', '/webhooks/large')).state.missed).toEqual({
     count: 3,
@@ -118,6 +120,30 @@ it('a webhook shows what it has missed at the limit of its dead letters', async 
     unread: 0,
   })
   const kinds: string[] = []
-  for (const member of cluster.members) kinds.push(...(await warningKindsOf(member)))
+  for (const member of cluster.members) kinds.push(...(await warningsOf(member)).map(({ kind }) => kind))
   expect(kinds).toEqual(expect.arrayContaining(['webhook-dead-letters-full', 'dead-letters-large']))
+})
+
+it("a webhook's replay frees its limit although another webhook's older dead letter is pending", async () => {
+  const isFull = async () => {
+    const messages: string[] = []
+    for (const member of cluster.members)
+      messages.push(...(await warningsOf(member)).map(({ message }) => message))
+    return messages.some((message) => message.includes('recovered'))
+  }
+  await cluster.createTopic('events')
+  for (const id of ['dead', 'recovered']) {
+    await request('PUT', `/webhooks/${id}`, { url: receiver.url, topics: ['events'] })
+    await request('POST', `/webhooks/${id}/pause`)
+    await cluster.produce('events', id === 'dead' ? 'small' : 'x'.repeat(11_000))
+    await untilStart('events', id === 'dead' ? 1 : 2)
+  }
+  await cluster.pass(20_000)
+  expect(await isFull()).toBe(true)
+  expect(await request('POST', '/webhooks/recovered/replay', { status: 'failed' })).toMatchObject({
+    offsets: 1,
+  })
+  await cluster.pass(11_000)
+  expect(await isFull()).toBe(false)
+  expect(await request('GET', '/dead-letters/events.dlq')).toMatchObject({ pending: 2 })
 })

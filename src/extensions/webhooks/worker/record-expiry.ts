@@ -1,4 +1,4 @@
-import { getOrCreate, groupBy } from '../../../base/collections.ts'
+import { groupBy } from '../../../base/collections.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { PeriodicTask } from '../../../base/timing.ts'
 import type { Uuid } from '../../../base/uuid.ts'
@@ -131,19 +131,16 @@ export class RecordExpiry implements WorkerRetention {
     if (lookups.deadLetterTopics?.keep(name!)) this.#unprotectedTopics.add(topic.topicId)
   }
 
-  /** Stops counting the dead letters that are older than the oldest pending one of their topics. */
+  /** Stops counting the dead letters that are older than the oldest pending one of their webhook. */
   async #releaseHandled(): Promise<void> {
     const { committer, environment, lookups, store } = this.#dependencies
     const timeSlice = new TimeSlice(environment)
     const startMs = environment.wallMs()
-    const ages = new Map<string, Promise<number | null> | undefined>()
-    const ageOf = (topic: string) =>
-      getOrCreate(ages, topic, () => lookups.deadLetterTopics?.pendingAgeMs(topic))
     const webhooks: Webhook[] = Array.from(store.entries(), ([, { webhook }]) => webhook)
     for (const webhook of webhooks) {
       if (timeSlice.isExpired) await timeSlice.next()
       if (store.deadLetterUsage(webhook) < RUN_SHARE) continue
-      const agesMs = await Promise.all(deadLetterTopicsOf(webhook.definition).map(ageOf))
+      const agesMs = await Promise.all([...new Set(deadLetterTopicsOf(webhook.definition))].map((topic) => lookups.deadLetterTopics?.pendingAgeMs(topic, webhook.id)))
       if (this.#task.isClosed) return
       const ageMs = Math.max(...agesMs.map((ms) => ms ?? Number.POSITIVE_INFINITY))
       const handledBeforeMs = startMs - ageMs - WRITE_DELAY_MS

@@ -153,8 +153,8 @@ export interface DeadLetterTopics {
    */
   keep(topic: string): boolean
   /**
-   * Resolves to the age of a topic's oldest dead letter that was neither redriven nor deleted, to 0 if there is
-   * none, or to null if a partition is unavailable.
+   * Resolves to the age of a webhook's oldest dead letter in a topic that was neither redriven nor deleted, to 0 if
+   * there is none, or to null if a partition is unavailable. In a large topic, the first results can be too high.
    */
-  pendingAgeMs(topic: string): Promise<number | null>
+  pendingAgeMs(topic: string, webhook: string): Promise<number | null>
 }
