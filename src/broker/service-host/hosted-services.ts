@@ -169,8 +169,8 @@ export class HostedServices implements ServiceHooks {
       ...registerSourceQueries(dependencies),
       findByKeys: registerKeySearch(dependencies, indexBytesMax),
     }
-    this.#deadLetterGuard = new DeadLetterRetentionGuard(dependencies, this.#queries)
-    this.#records = new RecordLookup(dependencies)
+    this.#deadLetterGuard = new DeadLetterRetentionGuard(dependencies, this.#queries, this)
+    this.#records = new RecordLookup(dependencies, this.#deadLetterGuard)
     this.#queryLinkStatus = registerLeaderQuery(
       dependencies,
       'link-services',
@@ -196,6 +196,7 @@ export class HostedServices implements ServiceHooks {
     metadata.subscribe(({ kind }) => {
       if (kind === 'link-configs-changed') void this.#refreshLinks()
     })
+    this.#deadLetterGuard.start()
     await this.#refreshLinks()
   }
 
@@ -261,10 +262,7 @@ export class HostedServices implements ServiceHooks {
         this.#truncationMonitor.isLossAccepted(service.name, partition, startOffset),
       restoredTerm: () => metadata.image.lastIssued.restoredTerm,
       timerService: this.#timers,
-      lookups: {
-        ...this.#records.forService(service, partitionCount),
-        deadLetterTopics: this.#deadLetterGuard,
-      },
+      lookups: this.#records.forService(service, partitionCount),
       lockTokensOf: (lock) => this.tokensOf(lock),
       sender,
       keyring: dependencies.keyring,
@@ -404,6 +402,7 @@ export class HostedServices implements ServiceHooks {
     this.#isClosed = true
     this.owners.close()
     this.pauseMonitor.close()
+    this.#deadLetterGuard.close()
     for (const readers of this.#readers) readers.close()
     for (const host of this.hosts.values()) host.close()
     await Promise.all([this.#timers.close(), this.#dependencies.sender.close(), this.links?.close()])

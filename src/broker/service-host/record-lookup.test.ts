@@ -11,8 +11,10 @@ import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { BatchWorkerPool } from '../partition/batch-worker-pool.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { SourcePartition } from '../partition/service-input-partition.ts'
+import type { DeadLetterRetentionGuard } from './dead-letter-retention-guard.ts'
 import { OffsetSearch, RecordLookup } from './record-lookup.ts'
 
+const NO_DEAD_LETTERS = { configsOfNewTopic: () => [] } as unknown as DeadLetterRetentionGuard
 const TOPIC_ID = 'waiting room id ' as Uuid
 const RECREATED_TOPIC_ID = 'made again later' as Uuid
 
@@ -30,14 +32,17 @@ function findIn(topicId: Uuid, replica: { lastStableOffset: number; isConfirmed:
     get: () => partition,
     getById: (id: Uuid) => (id === topicId ? partition : undefined),
   } as unknown as PartitionRegistry
-  const lookups = new RecordLookup({
-    metadata: { image: { topicsById: new Map([[TOPIC_ID, { name: 'room' }]]) } } as unknown as MetadataNode,
-    registry,
-    calls: { serve: () => {}, request: () => null } as unknown as PartitionLeaderRpc,
-    batchThreads: {} as BatchWorkerPool,
-    environment: new ManualEnvironment(),
-    logger: silentLogger,
-  }).forService({ sources: null } as BuiltInService, 1)
+  const lookups = new RecordLookup(
+    {
+      metadata: { image: { topicsById: new Map([[TOPIC_ID, { name: 'room' }]]) } } as unknown as MetadataNode,
+      registry,
+      calls: { serve: () => {}, request: () => null } as unknown as PartitionLeaderRpc,
+      batchThreads: {} as BatchWorkerPool,
+      environment: new ManualEnvironment(),
+      logger: silentLogger,
+    },
+    NO_DEAD_LETTERS,
+  ).forService({ sources: null } as BuiltInService, 1)
   return lookups.find({ topicId: TOPIC_ID, partition: 0 }, [3])
 }
 
@@ -65,14 +70,17 @@ it('logs an error and backs off only if the controller rejects a topic that does
         : { topics: [{ message: 'there is no room' }] }
     },
   }
-  const lookups = new RecordLookup({
-    metadata: metadata as unknown as MetadataNode,
-    registry: {} as PartitionRegistry,
-    calls: null,
-    batchThreads: {} as BatchWorkerPool,
-    environment,
-    logger: { ...silentLogger, error },
-  }).forService({ sources: null } as BuiltInService, 1)
+  const lookups = new RecordLookup(
+    {
+      metadata: metadata as unknown as MetadataNode,
+      registry: {} as PartitionRegistry,
+      calls: null,
+      batchThreads: {} as BatchWorkerPool,
+      environment,
+      logger: { ...silentLogger, error },
+    },
+    NO_DEAD_LETTERS,
+  ).forService({ sources: null } as BuiltInService, 1)
   for (let second = 0; second < 10; second++) {
     for (const name of ['unreached', 'refused', 'raced']) lookups.createTopic(name)
     await promisesSettled()

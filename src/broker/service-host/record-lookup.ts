@@ -2,7 +2,6 @@ import { rethrowAssertion } from '../../base/assert.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { type Infer, integerInRange, listOf, objectOf, optional } from '../../base/peer-schemas.ts'
-import { DEAD_LETTER_TOPIC_NAME } from '../../model/formats/dead-letter-topics.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { contentBytes, decodedBytes } from '../../protocol/record-fields.ts'
 import type { RecordCursor } from '../../protocol/records.ts'
@@ -16,6 +15,7 @@ import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { sourceConfigOf } from '../options/service-topic-configs.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { SourcePartition } from '../partition/service-input-partition.ts'
+import type { DeadLetterRetentionGuard } from './dead-letter-retention-guard.ts'
 import {
   type LeaderRouting,
   type PartitionLeaderQuery,
@@ -62,8 +62,10 @@ export class RecordLookup {
    */
   readonly #nextCreateAttemptMs = new Map<string, number>()
   readonly #readers: SourcePartitionCache
+  readonly #deadLetters: DeadLetterRetentionGuard
 
-  constructor(options: LeaderRouting & SourceDependencies) {
+  constructor(options: LeaderRouting & SourceDependencies, deadLetters: DeadLetterRetentionGuard) {
+    this.#deadLetters = deadLetters
     this.#metadata = options.metadata
     this.#readers = new SourcePartitionCache(options, 1)
     this.#environment = options.environment
@@ -83,14 +85,15 @@ export class RecordLookup {
         return topic === undefined ? null : sourceConfigOf(topic.configs)
       },
       passBarrier: () => this.#metadata.barrier.passOrUseLocal(),
-      createTopic: (name, isForDeadLetters = false) => {
+      deadLetterTopics: this.#deadLetters,
+      createTopic: (name) => {
         const nextMs = this.#nextCreateAttemptMs.get(name) ?? 0
         if (this.#environment.monotonicMs() < nextMs || this.#metadata.image.topics.has(name)) return
         this.#nextCreateAttemptMs.set(name, Number.POSITIVE_INFINITY)
         const topicSpec = name === sources?.copiesTopic ? serviceTopicSpec(name, partitionCount) : undefined
         const creation = isInternalTopic(name)
           ? this.#metadata.ensureInternalTopic(name, topicSpec).then((topic) => topic && 0)
-          : this.#createTopic(name, isForDeadLetters)
+          : this.#createTopic(name)
         void creation.then((retryMs) => {
           const retryAtMs = this.#environment.monotonicMs() + (retryMs ?? UNAVAILABLE_RETRY_MS)
           if (retryMs === 0) this.#nextCreateAttemptMs.delete(name)
@@ -104,10 +107,8 @@ export class RecordLookup {
    * Creates a topic with the broker defaults. Resolves to 0 on success, to the retry delay in milliseconds on
    * failure, or to null if the controller is unavailable.
    */
-  async #createTopic(name: string, isForDeadLetters: boolean): Promise<number | null> {
-    // `DeadLetterRetentionGuard` protects a topic that has a conventional name.
-    const needsConfig = isForDeadLetters && !DEAD_LETTER_TOPIC_NAME.test(name)
-    const configs = needsConfig ? ([['retention.ms', '-1']] as const) : []
+  async #createTopic(name: string): Promise<number | null> {
+    const configs = this.#deadLetters.configsOfNewTopic(name)
     const outcome = await this.#metadata.createTopics([{ ...automaticTopicCreation(name), configs }], false)
     if ('rejected' in outcome) return null
     const { errorCode, message: reason } = outcome.topics[0]!

@@ -439,4 +439,12 @@ export interface StatusCapability {
    * Yield null for a resource without a warning, to let other work run.
    */
   healthWarnings?(nowMs: number): Iterable<ResourceWarning | null>
+  /** Lists the topics that definitions name for their dead letters, so that the default retention spares them. */
+  deadLetterTopics?(): Iterable<NamedDeadLetterTopic>
+}
+
+/** The `dead_letter` topic of a definition, such as a queue, and the owner of that definition. */
+export interface NamedDeadLetterTopic {
+  readonly name: string
+  readonly owner: Owner | undefined
 }

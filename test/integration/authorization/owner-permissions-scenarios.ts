@@ -84,6 +84,21 @@ async function webhookPause(fixture: OwnerFixture): Promise<void> {
   await fixture.eventually('the metric', async () => (await fixture.pausedCount('webhooks')) === 0)
 }
 
+async function deadLetterRetention(fixture: OwnerFixture): Promise<void> {
+  await fixture.createTopics('ida-failures')
+  await fixture.addUser('ida', 'alter queue ida', 'read queue ida', 'write topic ida-failures')
+  assert.equal(
+    (await fixture.http('ida', 'PUT', '/v1/queues/ida', { dead_letter: 'ida-failures' })).status,
+    201,
+  )
+  const isWarned = async () =>
+    JSON.stringify(await fixture.get('/v1/cluster/health')).includes('dead-letters-expire')
+  await fixture.cluster.pass(QUIET_MS)
+  await fixture.eventually('the warning', isWarned)
+  await fixture.allow('ida', 'alter-configs topic ida-failures')
+  await fixture.eventually('the unlimited retention', async () => !(await isWarned()))
+}
+
 async function webhookTakeover(fixture: OwnerFixture): Promise<void> {
   await fixture.createTopics('secret', 'tom-in', 'tom-in.dlq')
   await fixture.addUser('tom', 'alter webhook tom', 'read topic tom-in', 'write topic tom-in.dlq')
@@ -285,8 +300,10 @@ async function counterExpiry(fixture: OwnerFixture): Promise<void> {
  */
 export const OWNER_SCENARIOS: Readonly<Record<string, (fixture: OwnerFixture) => Promise<void>>> = {
   'a limit writes events only while its owner may, and applies regardless': limitEvents,
-  'a webhook pauses visibly without a permission, and loses nothing to retention until it returns':
+  'a webhook pauses visibly without a permission, and loses nothing to retention if it returns within a day':
     webhookPause,
+  'a dead-letter topic keeps its default retention, with a warning, unless the owner may change it':
+    deadLetterRetention,
   'a user who replaces a webhook gets none of the records that it had read': webhookTakeover,
   'a schedule of a deleted user waits for a new owner, even if the name is used again': deletedUser,
   'a schedule calls a webhook only while its owner may': scheduledCall,

@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { delayedService } from '../../../src/extensions/delayed/service.ts'
+import { jobService } from '../../../src/extensions/jobs/service.ts'
 import { webhooks } from '../../../src/extensions/webhooks/service.ts'
 import { HEALTH_CONFIG, type HealthReport } from '../../../src/model/broker/health-report.ts'
 import { type Member, MemoryCluster } from '../../support/brokers/memory-cluster.ts'
@@ -21,7 +22,7 @@ beforeAll(async () => {
     'offsets.topic.num.partitions': '3',
     'dead.letter.bytes.max': '10000',
   }
-  cluster = await MemoryCluster.start(settings, 3, [webhooks, delayedService])
+  cluster = await MemoryCluster.start(settings, 3, [webhooks, delayedService, jobService])
   receiver = await WebhookReceiver.open()
 })
 
@@ -91,6 +92,17 @@ it('undelivered records outlast retention as dead letters, while their source to
   ])
     expect(await offsetsOf(topic), topic).toEqual([0, 1])
   expect((await request('GET', '/webhooks/sales')).state.missed).toBeUndefined()
+})
+
+it("a queue's dead letters outlast retention in a topic of any name", async () => {
+  const name = 'failed-mails'
+  await cluster.createTopic(name)
+  await request('PUT', `/queues/${name}`, { dead_letter: name, retry: { attempts: 1 } })
+  await request('POST', `/queues/${name}/jobs`, { payload: 1 })
+  const [{ id, token }] = (await request('POST', `/queues/${name}/take`, {})).jobs
+  await request('POST', `/queues/${name}/reports`, { reports: [{ id, token, action: 'fail', error: 'no' }] })
+  await cluster.pass(5 * RETENTION_MS)
+  expect(await offsetsOf(name)).toEqual([0, 1])
 })
 
 it('handled dead letters expire', async () => {

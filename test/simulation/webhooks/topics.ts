@@ -114,7 +114,6 @@ export class Topics {
         passBarrier: async () => !this.isStale,
         deadLetterTopics: {
           bytesMax: () => this.deadLetterBytesMax,
-          keep: () => false,
           pendingAgeMs: async () => this.pendingAgeMs,
         },
         createTopic: (name) =>

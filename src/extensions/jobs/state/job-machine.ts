@@ -212,6 +212,13 @@ export class JobMachine implements ServiceMachine<Command, QueueEvent, JobReply,
     for (const { stored } of [...this.#store.from()]) yield [stored.name, queueDenialReason(stored, denialOf)]
   }
 
+  *deadLetterTopics() {
+    for (const {
+      stored: { settings, owner },
+    } of this.#store.from())
+      if (settings.dead_letter !== undefined) yield { name: settings.dead_letter, owner }
+  }
+
   healthWarnings() {
     return this.#monitor.healthWarnings()
   }

@@ -259,6 +259,12 @@ export class WebhookMachine
     this.store.retention?.expire(source, offset)
   }
 
+  *deadLetterTopics() {
+    for (const [, { webhook }] of this.store.entries())
+      if (webhook.definition.dead_letter !== undefined)
+        yield { name: webhook.definition.dead_letter, owner: webhook.owner }
+  }
+
   *healthWarnings(): Iterable<ResourceWarning | null> {
     yield* undeliveredWarnings(this.store)
     for (const [name, { webhook }] of this.store.entries())

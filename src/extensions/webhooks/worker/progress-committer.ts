@@ -486,7 +486,7 @@ export class ProgressCommitter {
       const isAccepted = accepts(entry.deadLetter)
       const isWritable = isAccepted === true && this.#canWrite(entry)
       if (isAccepted === null)
-        this.#dependencies.lookups.createTopic(entry.deadLetter.topic, entry.deadLetter.owner, true)
+        this.#dependencies.lookups.createTopic(entry.deadLetter.topic, entry.deadLetter.owner)
       if (isAccepted === null) this.#waitingForTopic.add(progress.dispatcher.id)
       const addedBytes =
         entry.byteLength + (partitions.has(progress) ? 0 : progress.uncommittedCount * DELIVERY_ENTRY_BYTES)

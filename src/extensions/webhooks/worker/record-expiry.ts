@@ -1,8 +1,6 @@
 import { groupBy } from '../../../base/collections.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { PeriodicTask } from '../../../base/timing.ts'
-import type { Uuid } from '../../../base/uuid.ts'
-import type { Permission } from '../../../model/security/permissions.ts'
 import { partitionKey } from '../../../state-machine/service/output-buffer/output-buffer.ts'
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
 import type { WorkerContext } from '../../../state-machine/service/service-worker.ts'
@@ -34,14 +32,12 @@ const WRITE_DELAY_MS = 10_000
 const BLOCKED_MS_MAX = 24 * 3_600_000
 
 /**
- * Moves a webhook's undelivered records to its dead-letter topic before retention deletes them. Also keeps the default
- * retention away from that topic, and notices when its records have been handled.
+ * Moves a webhook's undelivered records to its dead-letter topic before retention deletes them. Also notices when
+ * the dead letters have been handled.
  */
 export class RecordExpiry implements WorkerRetention {
   readonly #dependencies: ExpiryDependencies
   readonly #task: PeriodicTask
-  /** The dead-letter topics whose default retention is being turned off. */
-  readonly #unprotectedTopics = new Set<Uuid>()
   /** The monotonic time since which a webhook cannot write dead letters. */
   #blockedSinceMs = new Map<string, number>()
 
@@ -49,8 +45,6 @@ export class RecordExpiry implements WorkerRetention {
     this.#dependencies = dependencies
     this.#task = new PeriodicTask(dependencies.environment, CHECK_INTERVAL_MS, () => {
       this.#trackBlocked()
-      this.#unprotectedTopics.clear()
-      for (const [, { webhook }] of dependencies.store.entries()) this.keepDeadLetterTopic(webhook)
       return this.#releaseHandled()
     }).start()
   }
@@ -64,7 +58,6 @@ export class RecordExpiry implements WorkerRetention {
   }
 
   neededFrom(source: PartitionId): number {
-    if (this.#unprotectedTopics.has(source.topicId)) return 0
     // A webhook has no cursor in a partition that is newer than the webhook, until it reads a record there.
     const scans = this.#dependencies.scans.get(partitionKey(source))
     return scans === undefined || scans.sharedScan.isIdle ? Number.POSITIVE_INFINITY : scans.committedOffset
@@ -122,15 +115,6 @@ export class RecordExpiry implements WorkerRetention {
       scans.get(key)?.readExpired(group, end)
   }
 
-  /** Turns off the default retention of the topic that a webhook names in `dead_letter`, if its owner may. */
-  keepDeadLetterTopic(webhook: Webhook): void {
-    const { access, lookups, sourceTopics } = this.#dependencies
-    const name = webhook.definition.dead_letter
-    const topic = name === undefined ? null : sourceTopics.find(name)
-    if (topic === null || access.denialOf(webhook.owner, webhook, retentionPermissions) !== null) return
-    if (lookups.deadLetterTopics?.keep(name!)) this.#unprotectedTopics.add(topic.topicId)
-  }
-
   /** Stops counting the dead letters that are older than the oldest pending one of their webhook. */
   async #releaseHandled(): Promise<void> {
     const { committer, environment, lookups, store } = this.#dependencies
@@ -140,7 +124,11 @@ export class RecordExpiry implements WorkerRetention {
     for (const webhook of webhooks) {
       if (timeSlice.isExpired) await timeSlice.next()
       if (store.deadLetterUsage(webhook) < RUN_SHARE) continue
-      const agesMs = await Promise.all([...new Set(deadLetterTopicsOf(webhook.definition))].map((topic) => lookups.deadLetterTopics?.pendingAgeMs(topic, webhook.id)))
+      const agesMs = await Promise.all(
+        [...new Set(deadLetterTopicsOf(webhook.definition))].map((topic) =>
+          lookups.deadLetterTopics?.pendingAgeMs(topic, webhook.id),
+        ),
+      )
       if (this.#task.isClosed) return
       const ageMs = Math.max(...agesMs.map((ms) => ms ?? Number.POSITIVE_INFINITY))
       const handledBeforeMs = startMs - ageMs - WRITE_DELAY_MS
@@ -157,8 +145,4 @@ function endOf({ endOffset }: PartitionProgress, expiredOffset: number): number 
 
 function deadLetterTopicsOf(definition: WebhookDefinition): string[] {
   return definition.topics.map((topic) => webhookDeadLetterTopic(definition, topic))
-}
-
-function retentionPermissions({ definition }: Webhook): readonly Permission[] {
-  return [{ operation: 'alter-configs', type: 'topic', name: definition.dead_letter! }]
 }

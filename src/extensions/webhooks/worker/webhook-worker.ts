@@ -354,7 +354,6 @@ export class WebhookWorker implements ServiceWorker {
       partitions: new Map(),
     }
     this.#running.set(id, running)
-    this.#expiry.keepDeadLetterTopic(stored.webhook)
     const { dispatcher, partitions } = running
     const previousFilter = dispatcher.filter
     const desired = this.#sourcesOf(stored)

@@ -15,7 +15,7 @@ export interface AuthorizedLookups extends Omit<RecordLookups, 'find' | 'createT
    */
   find(source: PartitionId, offsets: readonly number[], readers: Readers): Promise<FoundRecords | null>
   /** Requests creation of a topic, if the actor is authorized to create it. */
-  createTopic(name: string, actor: Actor, isForDeadLetters?: boolean): void
+  createTopic(name: string, actor: Actor): void
 }
 
 /** Wraps `topics` so that reads by a service's HTTP routes and workers are authorized. */
@@ -46,8 +46,8 @@ export function authorizedLookups(lookups: RecordLookups, access: ServiceAccess)
     ...lookups,
     find: (source, offsets, readers) =>
       readIfAuthorized(access, readers, source, () => lookups.find(source, offsets)),
-    createTopic(name, actor, isForDeadLetters) {
-      if (access.mayCreate(actor, name)) lookups.createTopic(name, isForDeadLetters)
+    createTopic(name, actor) {
+      if (access.mayCreate(actor, name)) lookups.createTopic(name)
     },
   }
 }

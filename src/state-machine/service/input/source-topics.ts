@@ -135,23 +135,15 @@ export interface RecordLookups {
    * Also true without a metadata quorum, so it does not confirm a deletion. See `ReadBarrier.passOrUseLocal`.
    */
   passBarrier(): Promise<boolean>
-  /**
-   * Requests creation of a topic, in the same way as topic auto-creation for clients. With `isForDeadLetters`, the
-   * default retention does not delete its pending records.
-   */
-  createTopic(name: string, isForDeadLetters?: boolean): void
+  /** Requests creation of a topic, in the same way as topic auto-creation for clients. */
+  createTopic(name: string): void
   readonly deadLetterTopics?: DeadLetterTopics
 }
 
-/** Lets a service keep its dead letters until they are handled, and limit the disk space that they take. */
+/** Lets a service limit the disk space that its dead letters take. */
 export interface DeadLetterTopics {
   /** Returns the value of `dead.letter.bytes.max`. */
   bytesMax(): number
-  /**
-   * Turns off the default retention of a topic that the broker does not recognize as a dead-letter topic. The caller
-   * must authorize this. Returns true while the config has yet to change.
-   */
-  keep(topic: string): boolean
   /**
    * Resolves to the age of a webhook's oldest dead letter in a topic that was neither redriven nor deleted, to 0 if
    * there is none, or to null if a partition is unavailable. In a large topic, the first results can be too high.

@@ -2,6 +2,7 @@ import type { ResourceWarning } from '../../../model/broker/health-report.ts'
 import type { ServicePartitions } from '../host/service-instance.ts'
 import type { MemoryUsage } from '../memory-budget.ts'
 import type { DefinitionStatus, ServiceAccess } from '../service-access.ts'
+import type { NamedDeadLetterTopic } from '../service-machine.ts'
 import type { ServiceMetric, ServiceSample } from './service-metric.ts'
 
 interface ServiceStatusOptions {
@@ -58,6 +59,11 @@ export class ServiceStatus {
   *statuses(): Iterable<DefinitionStatus> {
     for (const [partition, { machine }] of [...this.#host.entries()])
       yield* machine.status?.statuses?.(this.#options.access, partition) ?? []
+  }
+
+  /** Yields the `dead_letter` topics of the partitions that this broker leads. */
+  *deadLetterTopics(): Iterable<NamedDeadLetterTopic> {
+    for (const { machine } of this.#host.machines()) yield* machine.status?.deadLetterTopics?.() ?? []
   }
 
   /** Yields the warnings of the partitions that this broker leads. See `StatusCapability.healthWarnings`. */
