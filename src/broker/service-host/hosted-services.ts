@@ -398,6 +398,16 @@ export class HostedServices implements ServiceHooks {
     return !results.includes(false)
   }
 
+  /**
+   * Runs each service's `commandBeforeShutdown` in the partitions that this broker leads. Does not wait for the commit,
+   * which needs a majority: the handover of a leadership and the closing of a log do that.
+   */
+  prepareShutdown(): void {
+    for (const { name, commandBeforeShutdown: command } of this.#services)
+      if (command !== undefined)
+        void this.hosts.get(name)?.partitions.submitToAll({ kind: 'command', command })
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true
     this.owners.close()

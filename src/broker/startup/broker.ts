@@ -399,6 +399,7 @@ async function closeComponents(opened: Partial<OpenComponents>): Promise<void> {
   await opened.gateways?.close()
   opened.links?.close()
   await security?.audit?.close()
+  opened.services?.prepareShutdown()
   // A controlled shutdown requires a broker that has attached its partitions and registered its addresses.
   if (opened.gateways !== undefined) await member?.prepareShutdown()
   opened.mirrors?.close()

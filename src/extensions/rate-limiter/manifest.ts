@@ -23,6 +23,7 @@ export const rateLimiterManifest = {
   },
   memorySplit: { responses: 10, output: 3, cache: 10 },
   workersReadTopics: false,
+  commandBeforeShutdown: { kind: 'flush-all', domain: '' },
   metrics: LIMIT_METRICS,
   linked: { field: 'limits', isDelegated: true },
 } satisfies HostingManifest

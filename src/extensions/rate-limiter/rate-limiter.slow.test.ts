@@ -258,7 +258,7 @@ describe('POST /v1/limit-checks', () => {
   })
 })
 
-it('keeps limits and their usage across a restart', async () => {
+it.each([0, 1_000])('keeps limits and their usage across a restart %i ms after a check', async (delayMs) => {
   const environment = new ManualEnvironment()
   const withClock = <T>(promise: Promise<T>) => advanceUntilSettled(environment, promise)
   const dependencies = { environment, services: [rateLimiterService.clone()] }
@@ -266,7 +266,7 @@ it('keeps limits and their usage across a restart', async () => {
   const limit = { limit: 10, window: '1d', algorithm: 'fixed_window' }
   expect(await withClock(send('PUT', 'limits/kept', limit, otherBroker))).toMatchObject({ status: 201 })
   await withClock(check({ name: 'kept', cost: 7 }, otherBroker))
-  environment.advance(1_000)
+  environment.advance(delayMs)
   await withClock(otherBroker.restart())
   expect(await withClock(check({ name: 'kept', cost: 0 }, otherBroker))).toMatchObject({
     body: { remaining: 3 },

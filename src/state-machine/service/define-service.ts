@@ -97,6 +97,8 @@ export interface HostingManifest extends ServiceManifest {
   readonly copiesRecords?: true
   /** A command that removes hidden copies of deleted data from a partition's state, so that no checkpoint keeps them. */
   readonly commandBeforeErasure?: { readonly kind: string }
+  /** A command that persists what a partition has only in memory, before a graceful shutdown gives up its leadership. */
+  readonly commandBeforeShutdown?: object
   /** Set if the service implements `lockTokensOf`. */
   readonly issuesFencingTokens?: true
   /** Set if links can share the service's resources. `endpoints` must then return `links`. */

@@ -86,6 +86,8 @@ export type LimiterCommand = { readonly domain: string } & (
   | ({ readonly kind: 'sync-usage' } & UsageSyncRequest)
   /** Timer command that persists changed usage. */
   | { readonly kind: 'flush' }
+  /** Persists all changed usage before a graceful shutdown. It is never forwarded, and gets no reply. */
+  | { readonly kind: 'flush-all' }
   /** Timer command that writes buffered events to the limits' `events` topics. */
   | { readonly kind: 'publish' }
 )
@@ -268,7 +270,9 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
       case 'sync-usage':
         return this.#syncUsage(command, requestId, context)
       case 'flush':
-        return this.#flushUsage()
+        return this.#flushUsage(FLUSH_BYTES_MAX)
+      case 'flush-all':
+        return this.#flushUsage(Number.POSITIVE_INFINITY)
       case 'publish':
         this.#isPublishScheduled = false
         return { events: [], effects: this.#eventBuffer.drain(context) }
@@ -728,15 +732,15 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
   }
 
   /**
-   * Persists the usage that changed since the last flush. If it exceeds `FLUSH_BYTES_MAX`, another flush
+   * Persists the usage that changed since the last flush. If it exceeds `bytesMax`, another flush
    * follows shortly and starts at the next limit.
    */
-  #flushUsage(): Decision {
+  #flushUsage(bytesMax: number): Decision {
     const events: LimiterEvent[] = []
     const limits = this.#allLimits()
     const converting = limits.map(({ limit }) => limit.usage).filter((usage) => usage.isConverting)
     converting[this.#flushCursor % converting.length]?.convertBatch(this.#nowMs)
-    let remainingBytes = FLUSH_BYTES_MAX
+    let remainingBytes = bytesMax
     let isComplete = true
     for (let count = 0; count < limits.length && isComplete; count++) {
       const { domain, name, limit } = limits[this.#flushCursor++ % limits.length]!
