@@ -129,3 +129,10 @@ it('does not treat unrelated headers as misspellings', () => {
     errorKindOf('', 'delivery-id', 'x-github-delivery', 'relay', 'traceparent', 'd'.repeat(40)),
   ).toBeNull()
 })
+
+it('identifies the run of a cron schedule by its run-id, in either order of the headers', () => {
+  const runId = 'report@2026-12-24T12:00:00.000Z'
+  expect(parseHeaders(['schedule-id', 'report'], ['run-id', runId]).id).toBe(runId)
+  expect(parseHeaders(['run-id', runId], ['schedule-id', 'report']).id).toBe(runId)
+  expect(parseHeaders(['run-id', runId], ['schedule-id', 'other']).id).toBe('other')
+})

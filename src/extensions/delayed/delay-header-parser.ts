@@ -50,6 +50,7 @@ export class DelayHeaders {
   error: DelayedRecordErrorKind | null = null
   /** The producer-assigned schedule ID, or null if the record has none. */
   scheduleId: string | null = null
+  #runId: string | null = null
   #atMs: number | null = null
   #afterMs: number | null = null
   /**
@@ -66,6 +67,7 @@ export class DelayHeaders {
   reset(): void {
     this.error = null
     this.scheduleId = null
+    this.#runId = null
     this.#atMs = null
     this.#afterMs = null
   }
@@ -87,18 +89,23 @@ export class DelayHeaders {
       this.#afterMs = this.#readTime(this.#parseAfterCached, bytes, valueStart, valueLength)
     else if (nameEquals(SCHEDULE_ID, bytes, nameStart, nameLength))
       this.#readScheduleId(bytes, valueStart, valueLength)
-    else if (this.scheduleId !== null && nameEquals(RUN_ID, bytes, nameStart, nameLength))
-      this.#readRunId(bytes, valueStart, valueLength)
+    else if (nameEquals(RUN_ID, bytes, nameStart, nameLength)) {
+      this.#runId = bytes.utf8Slice(
+        valueStart,
+        valueStart + Math.max(0, Math.min(valueLength, 2 * ID_BYTES_MAX)),
+      )
+      this.#applyRunId()
+    }
   }
 
   /**
    * Uses the `run-id` header as the schedule ID. All runs of a cron schedule share one `schedule-id`, and
-   * would otherwise replace each other.
+   * would otherwise replace each other. A client that copies the record can reorder the two headers.
    */
-  #readRunId(bytes: Buffer, start: number, length: number): void {
-    const runId = bytes.utf8Slice(start, start + Math.max(0, Math.min(length, 2 * ID_BYTES_MAX)))
-    if (!runId.startsWith(`${this.scheduleId}@`)) return
-    this.scheduleId = length <= ID_BYTES_MAX && isValidScheduleId(runId) ? runId : null
+  #applyRunId(): void {
+    const runId = this.#runId
+    if (this.scheduleId === null || !runId?.startsWith(`${this.scheduleId}@`)) return
+    this.scheduleId = Buffer.byteLength(runId) <= ID_BYTES_MAX && isValidScheduleId(runId) ? runId : null
   }
 
   readonly #parseAfterCached = (text: string): number | null => {
@@ -125,6 +132,7 @@ export class DelayHeaders {
     const id = length > 0 && length <= ID_BYTES_MAX ? bytes.utf8Slice(start, start + length) : ''
     if (!isValidScheduleId(id)) this.error ??= 'invalid-schedule-id'
     else this.scheduleId = isBrokerAssignedId(id) ? null : id
+    this.#applyRunId()
   }
 
   /**
