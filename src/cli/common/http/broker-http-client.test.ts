@@ -63,6 +63,12 @@ it.each([
   },
 )
 
+it('does not print the password in an invalid address from the environment', () => {
+  const io = new FakeIo()
+  io.variables['MILLRACE_URL'] = 'https://app:se/cret@broker.example:9644'
+  expect(() => new BrokerHttpClient(io, {}, true)).toThrow("value '[redacted]@broker.example:9644':")
+})
+
 it('sends the request to the first reachable broker', async () => {
   // The next listener could get a closed ephemeral port.
   const stopped = `127.0.0.1:${(await freePorts(1))[0]}`

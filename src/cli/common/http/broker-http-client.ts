@@ -380,6 +380,8 @@ function parseConfiguredBrokers(text: string): readonly BrokerHttpAddress[] {
     return parseHttpBrokers(text)
   } catch (error) {
     if (!(error instanceof InvalidArgumentError)) throw error
-    throw usageError(`invalid MILLRACE_HTTP or MILLRACE_URL value '${text}': ${error.message}`)
+    // A URL can have a password, and errors end up in logs.
+    const shown = text.replace(/.*@/s, '[redacted]@')
+    throw usageError(`invalid MILLRACE_HTTP or MILLRACE_URL value '${shown}': ${error.message}`)
   }
 }
