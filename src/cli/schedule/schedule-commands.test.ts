@@ -173,6 +173,21 @@ describe('schedule management', () => {
     ])
   })
 
+  it('creates a schedule paused if it was exported paused, and does not pause an existing one', async () => {
+    const file = join(testDirectory(), 'paused.json')
+    const stateOf = async () => jsonOf(await brokerCli('get held --json'))
+    await brokerCli('set held @yearly --topic jobs')
+    await brokerCli('pause held')
+    await writeFile(file, (await brokerCli('list --prefix held --json')).out)
+    await brokerCli('delete held')
+    await brokerCli(`import ${file}`)
+    expect(await stateOf()).toMatchObject([{ state: { paused: true, next: null } }])
+    await brokerCli('resume held')
+    await brokerCli(`import ${file}`)
+    expect(await stateOf()).toMatchObject([{ state: { paused: false, next: expect.any(String) } }])
+    await brokerCli('delete held')
+  })
+
   it('explains run times in the past and invalid backfill ranges', async () => {
     expect((await brokerCli("set once '@at 2020-01-01T00:00:00Z' --topic jobs")).notes).toEqual([
       expect.stringContaining('passed more than a minute ago'),

@@ -3426,7 +3426,7 @@ export type ScheduleBatchItem = {
   /** A schedule run and its job fail if they have not finished within this many milliseconds. The time includes retries, but not the wait for earlier runs. */
   "deadline_ms"?: number
   "depends_on"?: Dependencies
-  /** Ignored. Accepted so that you can send back a schedule exactly as you read it. */
+  /** The state as you read it. If `paused` is true, a new schedule starts paused. The rest is ignored. */
   "state"?: {
     [name: string]: unknown
   }

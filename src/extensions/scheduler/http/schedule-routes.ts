@@ -118,7 +118,11 @@ const putSchedules = defineRoute('POST', '/v1/schedules', {
   extraPermissions: ({ body }) =>
     body.schedules.map(({ id }) => ({ operation: 'alter', type: 'schedule', name: id })),
   async handle(request, schedules: SchedulerFacade) {
-    const { states } = await saveAll(schedules, request, request.body.schedules)
+    const inputs = request.body.schedules
+    const pausedIds = inputs
+      .filter(({ state }) => Reflect.get(state ?? {}, 'paused') === true)
+      .map(({ id }) => id)
+    const { states } = await saveAll(schedules, request, inputs, pausedIds.length > 0 ? { pausedIds } : {})
     return jsonResponse(200, { schedules: states.map(scheduleBody) })
   },
 })
@@ -180,7 +184,7 @@ async function saveAll(
   schedules: SchedulerFacade,
   request: HttpRequest,
   inputs: ScheduleInputs,
-  condition: ReturnType<typeof parseVersionCondition> = {},
+  options: ReturnType<typeof parseVersionCondition> & { readonly pausedIds?: readonly string[] },
 ) {
   const owned = validateSchedules(inputs).map((schedule) => {
     const owner = schedules.port.authorize(request, scheduleOwnerPermissions(schedule.definition))
@@ -188,7 +192,7 @@ async function saveAll(
     return owner === undefined ? schedule : { ...schedule, owner }
   })
   await schedules.requireTargets(owned, request)
-  return schedules.submit({ kind: 'put', schedules: owned, ...condition }, 'put', request)
+  return schedules.submit({ kind: 'put', schedules: owned, ...options }, 'put', request)
 }
 
 /** Ends the request if the target topic would reject a schedule's headers, such as a misspelt delay header. */

@@ -81,6 +81,12 @@ const IGNORED_FIELD = {
   description: 'Ignored. Accepted so that you can send back a schedule exactly as you read it.',
 } as const
 
+const EXPORTED_STATE = {
+  type: 'object',
+  description:
+    'The state as you read it. If `paused` is true, a new schedule starts paused. The rest is ignored.',
+} as const
+
 /** The request body of `PUT /v1/schedules/:id`. */
 export const NEW_SCHEDULE_SCHEMA = exactObject('NewSchedule', {
   description: 'A schedule definition: when it runs and what each run does.',
@@ -102,7 +108,7 @@ export const SCHEDULE_BATCH_SCHEMA = exactObject('ScheduleBatch', {
       maxItems: BATCH_SCHEDULES_MAX,
       items: exactObject('ScheduleBatchItem', {
         description: 'A schedule definition with its name, as part of a batch.',
-        properties: { id: ID, ...SCHEDULE_FIELDS, state: IGNORED_FIELD },
+        properties: { id: ID, ...SCHEDULE_FIELDS, state: EXPORTED_STATE },
         required: ['id', 'pattern', 'target'],
       }),
     },

@@ -36,6 +36,8 @@ export type ScheduleCommand =
   | {
       readonly kind: 'put'
       readonly schedules: readonly NamedSchedule[]
+      /** The schedules that start paused, if they are new. A leader of release 0.1.0 ignores it. */
+      readonly pausedIds?: readonly string[]
       readonly condition?: VersionCondition
     }
   | {

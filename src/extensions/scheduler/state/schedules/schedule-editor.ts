@@ -93,7 +93,7 @@ export class ScheduleEditor {
   }
 
   #put(
-    { schedules, condition }: Extract<ScheduleCommand, { kind: 'put' }>,
+    { schedules, pausedIds = [], condition }: Extract<ScheduleCommand, { kind: 'put' }>,
     requestId: number,
     context: ServiceContext,
   ): SchedulerDecision {
@@ -110,7 +110,7 @@ export class ScheduleEditor {
         scheduleDenialReason(named, context.denialOf) === null ? checkTargetTopic(named, context) : null
       if (targetError !== null)
         return reject(requestId, 'invalid-target', `schedule ${named.id}: ${targetError}`)
-      const stored = this.#toStoredSchedule(named, existing, context)
+      const stored = this.#toStoredSchedule(named, existing, pausedIds.includes(named.id), context)
       const schedule = resolvePastRun(stored, existing, this.#stores.parsedSchedules, calendarMsOf(context))
       if (typeof schedule === 'string') return reject(requestId, 'bad-request', schedule)
       this.#stores.targets.confirm(named.definition.target)
@@ -137,13 +137,17 @@ export class ScheduleEditor {
   #toStoredSchedule(
     named: NamedSchedule,
     existing: StoredSchedule | undefined,
+    startsPaused: boolean,
     context: ServiceContext,
   ): StoredSchedule {
     const nowMs = calendarMsOf(context)
     const advance = (from: ScheduleProgress) =>
       restartProgress(this.#stores.parsedSchedules.get(named), from, context)
-    if (existing === undefined)
-      return { ...named, version: context.uniqueId(), progress: advance(INITIAL_PROGRESS) }
+    if (existing === undefined) {
+      const started = advance(INITIAL_PROGRESS)
+      const progress = startsPaused ? pausedProgress(started, context) : started
+      return { ...named, version: context.uniqueId(), progress }
+    }
     if (isSameJson(existing.definition, named.definition))
       return isSameOwner(existing.owner, named.owner) ? existing : { ...existing, owner: named.owner }
     const [before, after] = [existing, named].map((item) => JSON.stringify(item.definition.depends_on))
@@ -179,21 +183,17 @@ export class ScheduleEditor {
     let { progress } = stored
     if (isPaused !== progress.isPaused) {
       const parsed = this.#stores.parsedSchedules.get(stored)
-      progress = isPaused
-        ? {
-            ...progress,
-            isPaused,
-            sinceMs: calendarMsOf(context),
-            nextMs: null,
-            dueMs: null,
-            pendingRuns: [],
-          }
-        : restartProgress(parsed, progress, context)
+      progress = isPaused ? pausedProgress(progress, context) : restartProgress(parsed, progress, context)
     }
     const reply = { kind: 'schedule', state: describeSchedule({ ...stored, progress }, context) } as const
     const events = progress === stored.progress ? [] : [progressEvent(stored, progress)]
     return { events, replies: [{ requestId, reply }] }
   }
+}
+
+function pausedProgress(progress: ScheduleProgress, context: ServiceContext): ScheduleProgress {
+  const sinceMs = calendarMsOf(context)
+  return { ...progress, isPaused: true, sinceMs, nextMs: null, dueMs: null, pendingRuns: [] }
 }
 
 /** Starts running a schedule for a range of past times. A schedule has at most one backfill in progress. */
