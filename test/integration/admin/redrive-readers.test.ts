@@ -79,12 +79,12 @@ function attemptsOf(id: string, state: string, count: number) {
 }
 
 /** Creates a topic and a webhook that are both named `id`, and has the webhook dead-letter `VALUES`. */
-async function failWebhook(id: string, settings = {}, configs = {}) {
+async function failWebhook(id: string, settings = {}, configs = {}, headers = {}) {
   await createTopic(kafka, { name: id, partitions: 1, configs })
   const definition = { url: `${receiver.url}/${id}`, topics: [id], retry: { schedule_ms: [] }, ...settings }
   await call('PUT', `webhooks/${id}`, definition)
   failing.set(`/${id}`, 400)
-  await write(id, VALUES)
+  await write(id, VALUES, headers)
   const dead = await attemptsOf(id, 'dead', VALUES.length)
   await expect.poll(() => countsOf(`${id}.dlq`), WAIT).toMatchObject({ pending: VALUES.length })
   failing.delete(`/${id}`)
@@ -218,6 +218,18 @@ describe("a webhook's dead letters", () => {
       unread: [{ reason: 'webhook deleted does not exist', count: 4 }],
     })
     expect(await countsOf('deleted.dlq')).toMatchObject({ pending: 4 })
+  })
+
+  test('stay pending if they belong to a tenant whose records the webhook does not get', async () => {
+    await failWebhook('scoped', { all_tenants: true }, {}, { tenant: 'acme' })
+    await call('PATCH', 'webhooks/scoped', { all_tenants: false })
+    expect((await redrive('scoped.dlq')).sent).toEqual([])
+    await deleteRecords('scoped', VALUES.length)
+    expect(await replay('scoped', FAILED)).toBe(0)
+    expect(await countsOf('scoped.dlq')).toMatchObject({ pending: VALUES.length })
+    await call('PATCH', 'webhooks/scoped', { all_tenants: true })
+    await redrive('scoped.dlq')
+    await expectDelivered('scoped')
   })
 
   test('cannot be resent once they and their records are deleted', async () => {

@@ -39,6 +39,6 @@ export async function redeliver(webhooks: WebhookFacade, redelivery: Redelivery)
   if (skipped.length === 0) return 'accepted'
   return {
     skipped,
-    reason: `no secrets key of this cluster has signed a dead letter of webhook ${id}: restore the key, or choose a destination with --to`,
+    reason: `a dead letter of webhook ${id} has a tenant that the webhook does not receive, or no secrets key of this cluster has signed it: restore the tenant or the key, or choose a destination with --to`,
   }
 }

@@ -6,6 +6,7 @@ import { DEAD_LETTER_READER, type Reader } from '../../../state-machine/service/
 import { SERVICE_ACTOR } from '../../../state-machine/service/service-access.ts'
 import type { PartitionId, SourceRecord } from '../../../state-machine/service/service-machine.ts'
 import { subscribedTopics } from '../definition.ts'
+import { RecordFilter } from '../filter/record-filter.ts'
 import type { Webhook } from '../state/commands.ts'
 import { isSigned, withoutForgedHeaders } from '../worker/broker-headers.ts'
 import { restoreDeadLetter } from '../worker/dead-letter.ts'
@@ -32,11 +33,13 @@ interface StoredMessage {
 export class StoredMessages {
   readonly #webhooks: WebhookFacade
   readonly #webhook: Webhook
+  readonly #filter: RecordFilter | string
   readonly #timeSlice: TimeSlice
 
   constructor(webhooks: WebhookFacade, webhook: Webhook) {
     this.#webhooks = webhooks
     this.#webhook = webhook
+    this.#filter = RecordFilter.compile(webhook.definition)
     this.#timeSlice = new TimeSlice(webhooks.components.environment)
   }
 
@@ -83,7 +86,10 @@ export class StoredMessages {
     }
   }
 
-  /** The owner may not read the dead-letter topic, so this passes only what the broker copied there for the webhook. */
+  /**
+   * The owner may not read the dead-letter topic, so this passes only what the broker copied there for the webhook.
+   * It omits the records of other tenants: the worker would withhold them after they were marked as redriven.
+   */
   *#verify(letter: StoredRecord): Iterable<StoredMessage> {
     const { id, definition } = this.#webhook
     const { components, port } = this.#webhooks
@@ -92,7 +98,8 @@ export class StoredMessages {
         ? (components.sourceTopics.find(topic)?.topicId ?? ZERO_UUID)
         : undefined,
     )
-    if (record !== null && isSigned(record, port.keyring)) yield { offset: letter.offset, record }
+    if (record === null || typeof this.#filter === 'string' || this.#filter.isForeign(record)) return
+    if (isSigned(record, port.keyring)) yield { offset: letter.offset, record }
   }
 
   async *#readAt(
