@@ -99,6 +99,9 @@ it.each(['the key is restored', 'its secrets are set again'])(
     expect(await (await fetch(`${broker.httpUrl}/metrics`)).text()).toContain(
       'millrace_webhooks{status="paused"} 1',
     )
+    expect(await (await fetch(`${broker.httpUrl}/v1/cluster/health`)).text()).toContain(
+      'webhook-secrets-unavailable',
+    )
     expect(receiver.received).toEqual([])
     if (repair === 'the key is restored') {
       await replaceFileAtomically(broker.fileSystem, '/data', 'secrets.key', key)

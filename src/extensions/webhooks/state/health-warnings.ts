@@ -29,11 +29,19 @@ const BLOCKED: ResourceCondition = {
     "Check the owner's permissions with 'millrace webhook describe', and that the dead-letter topic can be created. Delete the webhooks that you do not need.",
 }
 
-/** Yields the webhooks that lose undelivered records, or soon will. */
+const UNDECRYPTABLE: ResourceCondition = {
+  kind: 'webhook-secrets-unavailable',
+  type: 'webhook',
+  label: 'webhooks that are paused because their secrets cannot be decrypted',
+  nextStep: 'Restore the secrets key, which no backup contains, or set their secrets again.',
+}
+
+/** Yields the webhooks that lose undelivered records, soon will, or cannot deliver any. */
 export function* undeliveredWarnings(store: WebhookStore): Iterable<ResourceWarning | null> {
   for (const [name, { webhook }] of store.entries()) {
     const usage = store.deadLetterUsage(webhook)
     yield usage < WARNED_USAGE ? null : { condition: usage < 1 ? ALMOST_FULL : FULL, name }
     if (store.retention?.isBlocked(name)) yield { condition: BLOCKED, name }
+    if (store.undecryptable.has(name)) yield { condition: UNDECRYPTABLE, name }
   }
 }
