@@ -80,7 +80,7 @@ function formatMissed({ missed }: Webhook['state']): string[] {
   const { count, first_at: first, last_at: last, unread } = missed
   return [
     ...(count === 0 ? [] : [`${count} without a dead letter, from ${first} to ${last}`]),
-    ...(unread === 0 ? [] : [`up to ${unread} deleted unread`]),
+    ...(unread === 0 ? [] : [`up to ${unread} deleted unread, or removed with their topic`]),
   ]
 }
 

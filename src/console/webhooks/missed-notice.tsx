@@ -21,7 +21,12 @@ export function MissedNotice({ missed }: { readonly missed: Missed }) {
           replay.
         </p>
       )}
-      {unread > 0 && <p>Up to {formatCount(unread, 'event')} were deleted before the webhook read them.</p>}
+      {unread > 0 && (
+        <p>
+          Up to {formatCount(unread, 'event')} were deleted before the webhook read them, or removed with
+          their topic.
+        </p>
+      )}
     </Notice>
   )
 }

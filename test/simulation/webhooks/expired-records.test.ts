@@ -210,3 +210,15 @@ it("limits a tenant's dead letters in all, without affecting another tenant of t
   expect(deadLetterOffsets(fixture, 'a0')).toEqual([0, 2, 4, 6])
   expect(webhookOf(fixture, 'a0').missed?.count).toBe(3)
 })
+
+it('shows the pending retries of a topic as missed if the topic is removed from the webhook', async () => {
+  const fixture = new DeliveryFixture(() => FAILED)
+  fixture.put('shop', { retry: LONG_RETRY, ordering: 'none' })
+  await fixture.advance(1)
+  fixture.write(3)
+  await fixture.advance(4)
+  expect(webhookOf(fixture, 'shop').missed).toBeUndefined()
+  fixture.put('shop', { retry: LONG_RETRY, ordering: 'none', topics: ['refunds'] })
+  await fixture.advance(4)
+  expect(webhookOf(fixture, 'shop').missed).toMatchObject({ unreadCount: 3 })
+})

@@ -57,7 +57,7 @@ const MISSED = exactObject('WebhookMissed', {
     first_at: nullableString('The earliest timestamp of those records, or null if `count` is 0.'),
     last_at: nullableString('The latest timestamp of those records, or null if `count` is 0.'),
     unread: nonNegativeInteger(
-      'The number of records that were deleted before the webhook could read them, by a user or because disk space was low. It includes records that the webhook would have filtered out.',
+      'The number of records that were deleted before the webhook could read them, by a user or because disk space was low. It includes records that the webhook would have filtered out, and the unfinished deliveries of a topic that was removed from the webhook.',
     ),
   },
 })

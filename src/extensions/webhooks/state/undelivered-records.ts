@@ -7,7 +7,10 @@ export interface MissedRecords {
   /** The lowest and highest timestamp of those records, or null if `count` is 0. */
   readonly firstMs: number | null
   readonly lastMs: number | null
-  /** The number of records that were deleted before the webhook could read or copy them. Not all may match its filter. */
+  /**
+   * The number of records that were deleted, or whose topic was removed from the webhook, before it could read or copy
+   * them. Not all may match its filter.
+   */
   readonly unreadCount: number
 }
 

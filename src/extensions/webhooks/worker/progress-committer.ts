@@ -184,6 +184,15 @@ export class ProgressCommitter {
     this.markDirty(progress)
   }
 
+  /** Logs the unfinished deliveries of a partition whose topic was deleted or removed from the webhook. */
+  recordDropped(progress: PartitionProgress): void {
+    const offsets = Float64Array.from(progress.deliveries.keys()).sort()
+    const count = offsets.length
+    if (count === 0) return
+    const range = { count, offset: offsets[0]!, lastOffset: offsets[count - 1]! }
+    this.#logMissed(progress, range, { ...NONE_MISSED, unreadCount: count })
+  }
+
   /** Logs that a record is given up without a dead letter. */
   recordDiscarded(progress: PartitionProgress, { offset, timestamp }: SourceRecord): void {
     // A producer can set a timestamp that is not a valid date.

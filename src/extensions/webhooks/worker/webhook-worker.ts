@@ -359,6 +359,7 @@ export class WebhookWorker implements ServiceWorker {
     const desired = this.#sourcesOf(stored)
     for (const [name, progress] of partitions) {
       if (desired.has(name)) continue
+      if (this.#isObsolete(stored.webhook, progress.source)) this.#committer.recordDropped(progress)
       progress.scan?.leave(progress)
       dispatcher.removePartition(progress)
       partitions.delete(name)
