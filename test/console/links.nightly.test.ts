@@ -38,7 +38,8 @@ test('pauses, promotes, fails over and removes links, and shows an unknown lag a
   await ui.see('No mirror topics')
   await ui.act('Remove', { 'Type east to confirm': 'east' })
 
-  ui.allowFailures('network')
+  // The first tab keeps polling while its broker shuts down.
+  ui.allowFailures('network', 503)
   await source.stop()
   await broker.restart()
   const restarted = await open(broker.httpUrl, 'links/west')

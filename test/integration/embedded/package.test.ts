@@ -61,7 +61,7 @@ await using millrace = new Millrace(broker.httpUrl!)
 await using lock = await millrace.locks.acquire('report')
 millrace.jobs.worker<{ to: string }>('mail', ({ payload }, signal) => fetch(payload.to, { signal }))
 // @ts-expect-error: target is required
-await millrace.schedules.set('nightly', { pattern: '@daily' })
+await millrace.schedules.replace('nightly', { pattern: '@daily' })
 const handler: Handler = ({ value }, { attempt }) => console.log(String(value), attempt)
 await using consumer = await Consumer.start({ brokers: broker.bootstrap, group: 'readers', topics: ['orders'], handler })
 // @ts-expect-error: handler is required
