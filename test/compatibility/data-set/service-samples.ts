@@ -215,6 +215,7 @@ const webhooks: Sample = async (site) => {
     site.http(`PUT webhooks/${id}`, {
       url: `https://example.com/${id}`,
       topics: ['events'],
+      ...(!('tenant' in fields) && { all_tenants: true }),
       secret,
       ...fields,
     })

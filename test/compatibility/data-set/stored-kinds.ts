@@ -88,7 +88,10 @@ function storedKinds(): Record<string, readonly (string | number)[]> {
   }
 }
 
-/** The stored kinds of which the newest data set has no sample, with the reason. */
+/** The stored kinds that are newer than the newest recorded data set. This build's writer has a sample of each. */
+export const NOT_YET_RECORDED: readonly string[] = ['counters counted-ranges']
+
+/** The stored kinds of which the writer creates no sample, with the reason. */
 const WITHOUT_SAMPLE: Readonly<Record<string, string>> = {
   'journal marks': 'needs a follower with a conflicting log',
   'journal damage': 'needs a corrupt log',
@@ -96,7 +99,6 @@ const WITHOUT_SAMPLE: Readonly<Record<string, string>> = {
   'runtime retired-slots': 'needs a full memory budget',
   'counters windows-dropped': 'needs a full memory budget',
   'counters clock-rewound': 'needs a clock that is set back',
-  'counters counted-ranges': 'needs feature level 2',
   'share-state reopened': 'needs a dead letter that cannot be written',
   'delayed deleted': 'needs pending records that are lost without a request',
   'group record 4': 'is obsolete, and only written as a tombstone',

@@ -62,6 +62,8 @@ export async function writeDataSet(): Promise<DataSet> {
   const space = new Workspace(START_MS + MINUTE_MS)
   const site = await Site.start(space, await restoredAncestor(), SETTINGS)
   saveFiles(space.directory, KEYS)
+  // Some samples need retention, which a restore holds.
+  await site.cli('cluster release-retention --yes')
   const requests: Probe[] = []
   for (const [name, sample] of Object.entries({ ...KAFKA_SAMPLES, ...SERVICE_SAMPLES })) {
     requests.push(...(await sample(site)))
