@@ -82,6 +82,7 @@ async function replaceDisks(machines: Machines): Promise<void> {
 
   await a.loseDisk()
   await a.start(replace('millrace start').replace('--set node.id=1', '')).ready()
+  await b.run(`until millrace cluster describe --json | grep -q '"online":false'; do sleep 1; done`)
   await b.run(replace.blocks[1]!)
   await expectIntact(a, 3)
 }
