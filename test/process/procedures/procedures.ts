@@ -73,7 +73,8 @@ async function replaceDisks(machines: Machines): Promise<void> {
   await a.run(`${replace('broker replace')}\n${replace('cluster health')}`)
   // The page allows this once the health check has passed.
   await c.stop('SIGKILL')
-  assert.equal(await b.run('millrace consume orders --exit-at-end | wc -l'), '200\n')
+  // The output can start with a note that the command waits for the killed broker.
+  assert.match(await b.run('millrace consume orders --exit-at-end | wc -l'), /^200$/m)
 
   // The stopped broker returns at another address.
   await d.run('mv c.example/* /var/lib')
