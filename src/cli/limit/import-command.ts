@@ -5,7 +5,7 @@ import { CliError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { Io } from '../common/io/io.ts'
-import { readInputFile } from '../common/io/read-file.ts'
+import { readTextFile } from '../common/io/read-file.ts'
 import type { EnvoyImportOptions, LocatedRule } from './envoy-config.ts'
 import { type DomainOptions, formatLimitFields, LimitsClient } from './limits-client.ts'
 
@@ -35,9 +35,7 @@ const PRESERVED_FIELDS = ['events', 'on_error', 'keys']
  */
 async function limitImport(context: HttpContext, names: string[], options: ImportOptions): Promise<void> {
   const { io, output, http } = context
-  const files = await Promise.all(
-    names.map(async (name) => ({ name, text: String(await readInputFile(name)) })),
-  )
+  const files = names.map((name) => ({ name, text: readTextFile(name) }))
   // Imported lazily, because no other command needs the YAML parser.
   const { convertEnvoyConfig } = await import('./envoy-config.ts')
   const domains = convertEnvoyConfig(files, options)

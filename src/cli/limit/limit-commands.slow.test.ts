@@ -290,7 +290,7 @@ descriptors:
   it('reports an invalid or missing file', async () => {
     writeFileSync(file, 'a: [')
     expect((await cli(`import ${file}`)).notes[0]).toContain(`${file}:1: invalid YAML`)
-    expect((await cli('import nowhere.yaml')).notes[0]).toContain('cannot read nowhere.yaml: ENOENT')
+    expect((await cli('import nowhere.yaml')).notes[0]).toContain('file not found: nowhere.yaml')
     writeFileSync(file, 'a: b')
     expect((await cli(`import ${file}`)).notes[0]).toContain(`${file}:1: unknown key 'a'`)
   })

@@ -3,6 +3,7 @@ import type { NewSchedule, Schedule } from '../../../sdk/javascript/src/generate
 import type { RequestInput } from '../../../sdk/javascript/src/http-client.ts'
 import { parseObject } from '../../../sdk/javascript/src/transport/encoding.ts'
 import { isJson } from '../../base/json-syntax.ts'
+import { nonBlankLines } from '../../base/text.ts'
 import {
   MISFIRE_POLICIES,
   type MisfireSettings,
@@ -23,7 +24,7 @@ import {
   withDefinitionOptions,
 } from '../common/http/save-definition.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
-import { readInputFile } from '../common/io/read-file.ts'
+import { readTextFile } from '../common/io/read-file.ts'
 import {
   collectKeyValues,
   collectStrings,
@@ -177,10 +178,9 @@ function unlessEmpty<Fields extends object>(fields: Fields): Fields | undefined 
  * --json`.
  */
 async function scheduleImport({ io, json, output, http }: HttpContext, file: string): Promise<void> {
-  const exported = String(await readInputFile(file))
-    .split('\n')
-    .filter((line) => line.trim() !== '')
-    .map((line, index) => parseJsonLine(line, `line ${index + 1} of ${file}`))
+  const exported = nonBlankLines(readTextFile(file)).map(({ text, number }) =>
+    parseJsonLine(text, `line ${number} of ${file}`),
+  )
   const schedules = exported.filter((schedule) => !wasFinished(schedule))
   const lines = schedules.map((schedule) => JSON.stringify(schedule))
   if (schedules.length < exported.length)

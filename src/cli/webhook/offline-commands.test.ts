@@ -145,7 +145,7 @@ describe('millrace webhook verify', () => {
       out: '{"signed_by":"webhook-signature"}\n',
     })
     expect((await cli(args)).notes.join()).toContain('the webhook-id header is missing')
-    expect((await cli([...args, '--body', join(directory, 'none')])).notes.join()).toContain('cannot read')
+    expect((await cli([...args, '--body', join(directory, 'none')])).notes.join()).toContain('file not found')
   })
 })
 

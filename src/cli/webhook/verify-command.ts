@@ -1,10 +1,11 @@
 import { buffer } from 'node:stream/consumers'
 import { InvalidArgumentError } from 'commander'
 import { parseObject } from '../../../sdk/javascript/src/transport/encoding.ts'
+import { LINE_END } from '../../base/text.ts'
 import { CliError } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { readInputFile } from '../common/io/read-file.ts'
+import { readInputFile, readTextFile } from '../common/io/read-file.ts'
 import { collectStrings, parseDurationMs } from '../common/option-parsers.ts'
 import { verifyDelivery } from './verify-delivery.ts'
 
@@ -23,10 +24,10 @@ const TOLERANCE_MS = 5 * 60_000
 async function webhookVerify({ io, output }: CommandContext, options: VerifyOptions): Promise<void> {
   const { secret, header = {}, tolerance = TOLERANCE_MS } = options
   const headers = {
-    ...(options.headers === undefined ? {} : parseHeaders((await readInputFile(options.headers)).toString())),
+    ...(options.headers === undefined ? {} : parseHeaders(readTextFile(options.headers))),
     ...header,
   }
-  const body = options.body === undefined ? await buffer(io.input()) : await readInputFile(options.body)
+  const body = options.body === undefined ? await buffer(io.input()) : readInputFile(options.body)
   const { signedBy, problem } = verifyDelivery({ headers, body }, secret, io.environment.wallMs(), tolerance)
   if (problem !== null) throw new CliError(problem)
   await output.status({ signed_by: signedBy }, `the webhook signature in the ${signedBy} header is valid`)
@@ -39,7 +40,7 @@ async function webhookVerify({ io, output }: CommandContext, options: VerifyOpti
 function parseHeaders(text: string): Record<string, string> {
   const parsed = text.trimStart().startsWith('{')
     ? parseJsonHeaders(text)
-    : text.split('\n').map(parseHeaderLine)
+    : text.split(LINE_END).map(parseHeaderLine)
   const pairs = parsed.filter((pair) => pair !== null)
   return Object.fromEntries(pairs.map(([name, value]) => [name.toLowerCase(), String(value)]))
 }

@@ -127,7 +127,7 @@ it.each([
   ['add x --topic orders', 'missing webhook URL'],
   ['add x http://127.0.0.1:1/', 'missing source topic for the webhook: pass --topic'],
   ['add x http://127.0.0.1:1/ --topic orders --rate 100', 'expected a request count and a duration'],
-  ['add x --file /nosuch', 'cannot read /nosuch'],
+  ['add x --file /nosuch', 'file not found: /nosuch'],
   ['attempts x --since 5', 'invalid --since value'],
   ['replay x --failed', 'no webhook with this name exists'],
   ['replay x --topic orders', 'pass --since, --from-offset, --failed or --message'],

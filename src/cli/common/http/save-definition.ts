@@ -3,7 +3,7 @@ import { parseObject } from '../../../../sdk/javascript/src/transport/encoding.t
 import { mergeSettings } from '../../../endpoint/merge-settings.ts'
 import { CliError, EXIT_USAGE, usageError } from '../cli-error.ts'
 import type { CliCommand } from '../command-runner.ts'
-import { readInputFile } from '../io/read-file.ts'
+import { readTextFile } from '../io/read-file.ts'
 import { collectStrings } from '../option-parsers.ts'
 import { hasHttpStatus, nullIfNotFound } from './broker-http-error.ts'
 
@@ -68,7 +68,7 @@ export async function saveDefinition<Definition, Result>(
     const changes = resource.changes(base as Partial<Definition>)
     return resource.write(mergeSettings(base, changes as Fields) as Definition, precondition)
   }
-  if (file !== undefined) return write(await readDefinitionFile(file), {})
+  if (file !== undefined) return write(readDefinitionFile(file), {})
   if (replace) return write({}, {})
   for (let attempt = 1; ; attempt++) {
     const stored = await resource.read().catch((error) => {
@@ -103,8 +103,8 @@ function removeField(fields: unknown, path: string): boolean {
   return Object.hasOwn(fields, name) && removeField(Reflect.get(fields, name), rest.join('.'))
 }
 
-async function readDefinitionFile(file: string): Promise<Fields> {
-  const value = parseObject(String(await readInputFile(file)))
+function readDefinitionFile(file: string): Fields {
+  const value = parseObject(readTextFile(file))
   if (value !== null && !Array.isArray(value)) return { ...value }
   throw new CliError(`invalid definition in ${file}: the file must contain a JSON object`)
 }

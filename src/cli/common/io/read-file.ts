@@ -1,15 +1,41 @@
-import { readFileSync } from 'node:fs'
-import { readFile } from 'node:fs/promises'
-import { messageOf } from '../../../base/errors.ts'
-import { CliError, EXIT_USAGE } from '../cli-error.ts'
+import { closeSync, openSync, readSync } from 'node:fs'
+import { decodeText } from '../../../base/text.ts'
+import { CliError, EXIT_USAGE, usageError } from '../cli-error.ts'
 
-/** Reads a file that the user named on the command line. Throws CliError if the read fails. */
-export async function readInputFile(path: string): Promise<Buffer> {
+/** The maximum size of a file that a command reads at once. */
+const FILE_BYTES_MAX = 256 * 1024 * 1024
+const CHUNK_BYTES = 64 * 1024
+
+/**
+ * Reads a binary file that the user named. The file may be a pipe, such as /dev/stdin.
+ * @throws CliError if the read fails, or the file exceeds `bytesMax`
+ */
+export function readInputFile(path: string, exitCode?: number, bytesMax = FILE_BYTES_MAX): Buffer {
+  const chunks: Buffer[] = []
+  const scratch = Buffer.allocUnsafe(CHUNK_BYTES)
+  let descriptor: number | undefined
   try {
-    return await readFile(path)
+    descriptor = openSync(path, 'r')
+    for (let totalBytes = 0; totalBytes <= bytesMax; ) {
+      const readBytes = readSync(descriptor, scratch)
+      if (readBytes === 0) return Buffer.concat(chunks)
+      chunks.push(Buffer.from(scratch.subarray(0, readBytes)))
+      totalBytes += readBytes
+    }
   } catch (error) {
-    throw new CliError(`cannot read ${path}: ${messageOf(error)}`)
+    throw fileReadError(path, error, exitCode)
+  } finally {
+    if (descriptor !== undefined) closeSync(descriptor)
   }
+  throw new CliError(`cannot read ${path}: the file exceeds the limit of ${bytesMax} bytes`, exitCode)
+}
+
+/**
+ * Reads a text file that the user named, like `readInputFile`.
+ * @throws CliError also if the file is not UTF-8, which is a usage error
+ */
+export function readTextFile(path: string, exitCode?: number, bytesMax?: number): string {
+  return decodeText(readInputFile(path, exitCode, bytesMax), path, usageError)
 }
 
 /** Converts the error of a failed file read to a CliError. A missing file gets a short message. */
@@ -22,9 +48,5 @@ export function fileReadError(path: string, error: unknown, exitCode?: number): 
 
 /** Reads a config, key or certificate file. A failure is a usage error. */
 export function readSettingsFile(path: string): Buffer {
-  try {
-    return readFileSync(path)
-  } catch (error) {
-    throw fileReadError(path, error, EXIT_USAGE)
-  }
+  return readInputFile(path, EXIT_USAGE)
 }

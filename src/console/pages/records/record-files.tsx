@@ -1,5 +1,6 @@
 import { useEffect, useState } from 'preact/hooks'
 import { HttpProblemError, type StoredRecord } from '../../../../sdk/javascript/src/client.ts'
+import { decodeText, nonBlankLines } from '../../../base/text.ts'
 import { api, errorMessage, isTemporary } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatCount } from '../../lib/format.ts'
@@ -186,8 +187,8 @@ async function importFile(topic: string, file: File, partition: string): Promise
   if (file.size > FILE_BYTES_MAX) throw new Error('The file exceeds 256 MiB. Import it with the CLI command.')
   const batches: StoredRecord[][] = []
   let length = REQUEST_CHARACTERS_MAX
-  for (const [index, line] of (await file.text()).split('\n').entries()) {
-    if (line.trim() === '') continue
+  const text = decodeText(new Uint8Array(await file.arrayBuffer()), file.name)
+  for (const { number, text: line } of nonBlankLines(text)) {
     length += line.length
     if (length > REQUEST_CHARACTERS_MAX || batches.at(-1)!.length === REQUEST_RECORDS_MAX) {
       batches.push([])
@@ -196,7 +197,7 @@ async function importFile(topic: string, file: File, partition: string): Promise
     try {
       batches.at(-1)!.push({ ...JSON.parse(line), ...(partition && { partition: Number(partition) }) })
     } catch {
-      throw new Error(`Line ${index + 1} is not valid JSON. No records were imported.`)
+      throw new Error(`Line ${number} is not valid JSON. No records were imported.`)
     }
   }
   if (batches.length === 0) throw new Error('The file has no records.')
