@@ -281,6 +281,23 @@ describe('JSON input and record filters', () => {
     expect((await cli('consume picked --partition 0 --count 1 --key c')).lines).toEqual(['four'])
     expect(await cli('consume picked --value /(/')).toMatchObject({ exitCode: 2 })
   })
+
+  it('consume --key selects the exact key, and --key-contains a part', async () => {
+    const keys = ['a', 'ab', '/a/', '', null, { base64: '/wA=' }]
+    const lines = keys.map((key, index) => `${JSON.stringify({ key, value: String(index) })}\n`)
+    await cli('produce exact --partition 0 --from-json', lines)
+    const found = async (filter: string) =>
+      (await cli(`consume exact --exit-at-end ${filter}`)).lines.join('')
+    expect(await found('--key a')).toBe('0')
+    expect(await found('--key /a/')).toBe('2')
+    expect(await found('--key=')).toBe('3')
+    expect(await found('--key FF00 --key-encoding hex')).toBe('5')
+    expect(await found('--key /wA= --key-encoding base64')).toBe('5')
+    expect(await found('--key-contains a')).toBe('012')
+    expect(await found('--key-contains /^a/')).toBe('01')
+    expect((await cli('consume exact -e --key /^a$/')).notes.join()).toContain('use --key-contains')
+    expect(await cli('consume exact --key zz --key-encoding hex')).toMatchObject({ exitCode: 2 })
+  })
 })
 
 describe('consume ranges', () => {

@@ -149,6 +149,15 @@ test('shows binary and 1 MB values, and resends them byte for byte', async () =>
   expect(await read('copies')).toEqual([binary, { ...binary, key: 'edited' }, large])
 })
 
+test('finds a binary key by the hex digits that the console shows', async () => {
+  await write('binary-keys', { key: BINARY, value: 'wanted' }, { key: 'ff 00 01 80', value: 'other' })
+  const ui = await open(api.httpUrl, 'topics/binary-keys')
+  await ui.fill({ 'Key is': 'ff 00 01 80', 'Key encoding': 'Hexadecimal' }, ui.page)
+  await ui.click('Search records')
+  await ui.see('1 record found')
+  await ui.see('wanted')
+})
+
 test('exports CSV without formulas, and imports its JSON lines unchanged', async () => {
   await write(
     'sheet',

@@ -14,6 +14,7 @@ import {
   type StartPosition,
   type TopicPartition,
 } from '../../kafka-client/topic-partition.ts'
+import { KEY_ENCODINGS } from '../../model/formats/key-encoding.ts'
 import { CliError, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
@@ -67,6 +68,8 @@ async function consume(session: CliSession, args: readonly string[], options: Co
   if (options.group !== undefined && options.partition !== undefined)
     throw usageError('--partition cannot be used with --group, because the group assigns partitions')
   const filter = createConsumeFilter(options)
+  if (/^\/\^|\$\/$/.test(options.key ?? ''))
+    io.log('--key selects exactly this key; for a regular expression, use --key-contains')
   if (options.shareGroup === undefined && options.ack !== undefined)
     throw usageError('--ack requires --share-group')
   if (options.shareGroup !== undefined && filter !== null)
@@ -321,7 +324,9 @@ export function addConsumeCommand(program: CliCommand): void {
     )
     .option('-r, --regex', REGEX_HELP)
     .option('-n, --count <number>', 'stop after this many records', parseCount)
-    .option('--key <text>', 'print only records whose key contains this text or matches /regex/')
+    .option('--key <key>', 'print only records with exactly this key')
+    .choiceOption('--key-encoding <name>', 'the encoding of --key', KEY_ENCODINGS, 'utf8')
+    .option('--key-contains <text>', 'print only records whose key contains this text or matches /regex/')
     .option('--value <text>', 'print only records whose value contains this text or matches /regex/')
     .option(
       '--header <name=text>',

@@ -1,6 +1,7 @@
 import { invalidJsonPathMessage, type JsonPath, parseJsonPath } from '../../base/json-path.ts'
 import { unquoteJson } from '../../base/json-syntax.ts'
 import { extractRecordJson } from '../../base/record-json.ts'
+import { decodeKey, type KeyEncoding } from '../../model/formats/key-encoding.ts'
 import type { ConsumedRecord } from '../record.ts'
 
 /** Tests a record key, value or header value against a search pattern. Null never matches. */
@@ -10,8 +11,11 @@ export type RecordPredicate = (record: ConsumedRecord) => boolean
 
 /** The conditions of a record search. A record must meet all that are set. */
 export interface RecordConditions {
+  /** The whole key, in `keyEncoding`. An empty key is not the same as no key. */
   readonly key?: string | undefined
-  readonly keyEquals?: string | undefined
+  /** Default: utf8. */
+  readonly keyEncoding?: KeyEncoding | undefined
+  readonly keyContains?: string | undefined
   readonly value?: string | undefined
   /** A pattern for the key, the value or any header value. */
   readonly text?: string | undefined
@@ -69,15 +73,20 @@ export function createRecordFilter(
   conditions: RecordConditions,
   compile: (pattern: string, condition: string) => BytesFilter = containing,
 ): RecordPredicate | string | null {
-  const { text, header = [], path, equals } = conditions
+  const { keyEncoding = 'utf8', text, header = [], path, equals } = conditions
   const predicates: RecordPredicate[] = []
-  if (conditions.keyEquals !== undefined) {
-    const expected = Buffer.from(conditions.keyEquals)
+  if (conditions.key !== undefined) {
+    const expected = decodeKey(conditions.key, keyEncoding)
+    if (expected === null)
+      return `the key '${conditions.key}' is not valid ${keyEncoding}: check its encoding`
     predicates.push(({ key }) => key?.equals(expected) === true)
   }
-  for (const field of ['key', 'value'] as const) {
-    if (conditions[field] === undefined) continue
-    const matches = compile(conditions[field], field)
+  for (const [field, pattern, condition] of [
+    ['key', conditions.keyContains, 'key-contains'],
+    ['value', conditions.value, 'value'],
+  ] as const) {
+    if (pattern === undefined) continue
+    const matches = compile(pattern, condition)
     predicates.push((record) => matches(record[field]))
   }
   for (const [name, pattern] of header) {

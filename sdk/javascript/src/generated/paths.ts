@@ -5922,10 +5922,14 @@ export interface Paths {
         "offset"?: number
         /** Search forward from this time, or backward from before it, in milliseconds since the Unix epoch. */
         "timestamp"?: number
-        /** Text that the key must contain. */
-        "key"?: string
         /** The exact key. */
+        "key"?: string
+        /** Another name for `key`. */
         "key_equals"?: string
+        /** The encoding of `key`. */
+        "key_encoding"?: "utf8" | "base64" | "hex"
+        /** Text that the key must contain. */
+        "key_contains"?: string
         /** Text that the value must contain. */
         "value"?: string
         /** Text that the key, the value or a header value must contain. */
@@ -6045,10 +6049,14 @@ export interface Paths {
         "offset"?: number
         /** Search forward from this time, or backward from before it, in milliseconds since the Unix epoch. */
         "timestamp"?: number
-        /** Text that the key must contain. */
-        "key"?: string
         /** The exact key. */
+        "key"?: string
+        /** Another name for `key`. */
         "key_equals"?: string
+        /** The encoding of `key`. */
+        "key_encoding"?: "utf8" | "base64" | "hex"
+        /** Text that the key must contain. */
+        "key_contains"?: string
         /** Text that the value must contain. */
         "value"?: string
         /** Text that the key, the value or a header value must contain. */

@@ -10,7 +10,7 @@ import { Empty, Loaded, Notice } from '../../ui/status.tsx'
 import { Table } from '../../ui/table.tsx'
 import { Code } from '../../ui/values.tsx'
 import { ProduceRecord } from './produce-actions.tsx'
-import { recordId } from './record-content.ts'
+import { KEY_ENCODING_LABELS, recordId } from './record-content.ts'
 import { ExportRecords, ImportRecords } from './record-files.tsx'
 import { Preview, RecordDetails, RecordLink, RecordTime } from './record-view.tsx'
 import { SearchResults } from './search-results.tsx'
@@ -24,6 +24,7 @@ const FIELDS = [
   'partition',
   'text',
   'key_equals',
+  'key_encoding',
   'header',
   'path',
   'equals',
@@ -127,6 +128,12 @@ function SearchForm({ applied, isLive }: { readonly applied: Fields; readonly is
       <div class="toolbar stretch">
         <TextField label="Contains" placeholder="In key, value or headers" {...bind('text')} />
         <TextField label="Key is" placeholder="The whole key" {...bind('key_equals')} />
+        <SelectField<string>
+          label="Key encoding"
+          options={KEY_ENCODING_LABELS}
+          {...bind('key_encoding')}
+          value={fields.key_encoding || 'utf8'}
+        />
         {!isLive && (
           <SelectField<string>
             label="Start from"

@@ -3,6 +3,8 @@ import type { StoredRecord } from '../../../../sdk/javascript/src/client.ts'
 /** A key, value or header value: text, binary data or null. */
 export type Content = StoredRecord['value']
 
+export const KEY_ENCODING_LABELS = { utf8: 'Text', base64: 'Base64', hex: 'Hexadecimal' }
+
 const HEX_LINE_BYTES = 16
 
 /** Returns the bytes that the broker stores. Null has no bytes. */

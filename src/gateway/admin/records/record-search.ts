@@ -17,6 +17,7 @@ import { recordToJson } from '../../../kafka-client/json-record.ts'
 import type { ConsumedRecord } from '../../../kafka-client/record.ts'
 import { createRecordFilter } from '../../../kafka-client/search/record-filter.ts'
 import { SCAN_CURSOR_PATTERN, type Scanner, scanRecords } from '../../../kafka-client/search/record-scan.ts'
+import { KEY_ENCODINGS } from '../../../model/formats/key-encoding.ts'
 import { httpProblemError } from '../../http/problem.ts'
 import { PAGE_BYTES_MAX } from '../../http/record-page.ts'
 import { quotaBytesOf } from '../../http/record-quotas.ts'
@@ -54,8 +55,10 @@ export const SEARCH_QUERY = {
     'Search forward from this time, or backward from before it, in milliseconds since the Unix epoch.',
     OFFSET_RANGE,
   ),
-  key: string('Text that the key must contain.', PATTERN),
-  key_equals: string('The exact key.', PATTERN),
+  key: string('The exact key.', PATTERN),
+  key_equals: string('Another name for `key`.', PATTERN),
+  key_encoding: enumOf(KEY_ENCODINGS, 'The encoding of `key`.', { default: 'utf8' }),
+  key_contains: string('Text that the key must contain.', PATTERN),
   value: string('Text that the value must contain.', PATTERN),
   text: string('Text that the key, the value or a header value must contain.', PATTERN),
   header: string(
@@ -161,7 +164,9 @@ export async function search<Fields extends object>(
   const [name, text = ''] = query.header?.split(/=(.*)/s) ?? []
   const filter = createRecordFilter({
     ...query,
-    keyEquals: query.key_equals,
+    key: query.key_equals ?? query.key,
+    keyEncoding: query.key_encoding,
+    keyContains: query.key_contains,
     header: name === undefined ? [] : [[name, text]],
   })
   if (typeof filter === 'string') throw httpProblemError('bad-request', filter)
