@@ -14,6 +14,9 @@ export const POSITION_HELP: readonly string[] = [
 
 /** Help paragraphs on the input formats of `produce`. */
 export const PRODUCE_HELP: readonly string[] = [
+  'The input is UTF-8 text, unless you pass --binary or --single-record. A byte order mark and line ends (LF, ' +
+    'CRLF or CR) are removed. Blank lines are skipped, but with --empty-as-null an empty line is a null value ' +
+    'if lines are not split into fields.',
   'Tokens in --format. Each field ends at the text that follows it, and the last one at the end of the line:',
   `  %k %v                key, value
   %k{hex} %v{base64}   key or value, decoded from hex or base64

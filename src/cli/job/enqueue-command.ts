@@ -3,7 +3,7 @@ import { isJson } from '../../base/json-syntax.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { splitLines } from '../common/io/split-lines.ts'
+import { readTextLines } from '../common/io/split-lines.ts'
 import { collectStrings, parseDurationMs, parseNonNegative } from '../common/option-parsers.ts'
 import { type RetryOptions, toRetry, withRetryOptions } from './retry-options.ts'
 
@@ -25,9 +25,9 @@ const BATCH_JOBS_MAX = 1_000
 const NOT_JSON = 'is not valid JSON (use --text to enqueue it as a string)'
 
 /** Returns a job as JSON text that contains the payload unchanged, or null if the payload is not JSON. */
-function formatJob(payload: Buffer, options: EnqueueOptions): string | null {
+function formatJob(payload: string, options: EnqueueOptions): string | null {
   const { text, name, delay = 0, priority, deduplicationId, debounce, timeout, group, dependsOn } = options
-  if (!text && !isJson(payload)) return null
+  if (!text && !isJson(Buffer.from(payload))) return null
   const settings = JSON.stringify({
     name,
     delay_ms: delay,
@@ -40,7 +40,7 @@ function formatJob(payload: Buffer, options: EnqueueOptions): string | null {
     group,
     depends_on: dependsOn,
   })
-  return `{"payload":${text ? JSON.stringify(String(payload)) : payload},${settings.slice(1)}`
+  return `{"payload":${text ? JSON.stringify(payload) : payload},${settings.slice(1)}`
 }
 
 async function enqueueBatch(
@@ -80,9 +80,9 @@ async function enqueueLines(context: HttpContext, queue: string, options: Enqueu
     }
   }
   let lineNumber = 0
-  for await (const line of splitLines(chunks())) {
+  for await (const line of readTextLines(chunks(), 'stdin')) {
     lineNumber++
-    if (String(line).trim() === '') continue
+    if (line.trim() === '') continue
     const job = formatJob(line, options)
     if (job === null || pending.length === BATCH_JOBS_MAX) await flush()
     if (job === null) throw usageError(`line ${lineNumber} ${NOT_JSON}; any earlier lines were enqueued`)
@@ -101,7 +101,7 @@ async function jobEnqueue(
     throw usageError('--debounce requires --deduplication-id')
   if (options.idempotencyKey === '') throw usageError('--idempotency-key cannot be empty')
   if (payload === undefined) return enqueueLines(context, queue, options)
-  const job = formatJob(Buffer.from(payload), options)
+  const job = formatJob(payload, options)
   if (job === null) throw usageError(`the payload ${NOT_JSON}`)
   await enqueueBatch(context, queue, [job], options)
 }
@@ -130,7 +130,7 @@ export function defineJobEnqueueCommand(command: CliCommand): void {
     )
   withRetryOptions(command, 'job')
     .httpAction(jobEnqueue)
-    .details('The payload is any JSON value. If you omit it, each line of stdin becomes one job.')
+    .details('The payload is any JSON value. If you omit it, each line of stdin that is not blank becomes one job.')
     .examples(
       `millrace job enqueue emails '{"to":"ann@example.com"}' --delay 10m`,
       'millrace job enqueue search 7 --name reindex --deduplication-id page:7 --debounce --delay 30s',

@@ -7,6 +7,8 @@ import { type BinaryEncoding, type FormatPart, parseFormatString } from './forma
 export type LineParser = (line: Buffer, lineNumber: number) => OutgoingRecord
 
 const TOKENS = 'kvpTh'
+/** Matches the digits of an encoded field. Hex may start with `0x`, or with `\x` as in psql's output. */
+const ENCODED = { hex: /^(?:0x|\\x)?([\da-f]*)$/i, base64: /^([\w+/-]*)={0,2}$/ }
 
 interface Field {
   readonly token: string
@@ -42,7 +44,7 @@ export function compileInputFormat(format: string): LineParser {
       const next = delimiter === null ? line.length : line.indexOf(delimiter, position)
       if (next < 0) return fail(`has no '${delimiter}' after %${token}, which --format requires`)
       const bytes = line.subarray(position, next)
-      record = { ...record, ...parseField(token, decodeField(bytes, encoding), fail) }
+      record = { ...record, ...parseField(token, decodeField(bytes, encoding, fail), fail) }
       position = next + (delimiter?.length ?? 0)
     }
     if (position < line.length) fail('has extra text after the end of the --format pattern')
@@ -65,8 +67,14 @@ function toFields(parts: readonly FormatPart[]): Field[] {
   return fields
 }
 
-function decodeField(bytes: Buffer, encoding: BinaryEncoding | null): Buffer {
-  return encoding === null ? bytes : Buffer.from(bytes.toString('latin1'), encoding)
+function decodeField(bytes: Buffer, encoding: BinaryEncoding | null, fail: (reason: string) => never): Buffer {
+  if (encoding === null) return bytes
+  const text = bytes.toString('latin1').trim()
+  // Buffer.from ignores or stops at an invalid character.
+  const digits = ENCODED[encoding].exec(text)?.[1]
+  if (digits === undefined || (encoding === 'hex' ? digits.length % 2 : digits.length % 4) === 1)
+    return fail(`has '${text.slice(0, 40)}', which is not valid ${encoding}`)
+  return Buffer.from(digits, encoding)
 }
 
 function parseField(token: string, bytes: Buffer, fail: (reason: string) => never): Partial<OutgoingRecord> {

@@ -1,10 +1,11 @@
+import { createTextDecoder } from '../../base/text.ts'
 import { createReadStream, statSync } from 'node:fs'
 import { RateThrottle } from '../../base/rate-throttle.ts'
 import { describeConfigs } from '../../kafka-client/admin/config-admin.ts'
 import { findOrAutoCreateTopic, findTopic } from '../../kafka-client/admin/topic-admin.ts'
 import { isKafkaError } from '../../kafka-client/client-error.ts'
 import { Producer } from '../../kafka-client/produce/producer.ts'
-import type { ProduceReceipt } from '../../kafka-client/record.ts'
+import type { OutgoingRecord, ProduceReceipt } from '../../kafka-client/record.ts'
 import { COMPRESSIONS, type Compression } from '../../protocol/record-batch.ts'
 import { acksOption } from '../common/acks-option.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_OK, usageError } from '../common/cli-error.ts'
@@ -15,7 +16,7 @@ import { formatCount } from '../common/io/format-quantities.ts'
 import { formatJson } from '../common/io/json-output.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { fileReadError } from '../common/io/read-file.ts'
-import { LINE_BYTES_MAX, splitLines } from '../common/io/split-lines.ts'
+import { LINE_BYTES_MAX, readTextLines, splitLines } from '../common/io/split-lines.ts'
 import { suggestNames } from '../common/names/name-suggestions.ts'
 import { collectPairs, collectStrings, parseCount, parseNonNegative } from '../common/option-parsers.ts'
 import { formatOptionParser } from './format-string.ts'
@@ -38,6 +39,8 @@ interface ProduceOptions {
   readonly format?: string
   /** Whether all of the input, or each file, is the value of one record. */
   readonly singleRecord?: boolean
+  /** Whether lines end only at LF, and are sent without decoding. */
+  readonly binary?: boolean
   /** Whether to send records whose timestamps are past the topic's retention. */
   readonly allowExpired?: boolean
   /** Maximum number of records per second. */
@@ -79,15 +82,17 @@ async function produce(session: CliSession, topic: string, options: ProduceOptio
   const throttle = options.rate === undefined ? null : new RateThrottle(io.environment, options.rate)
   const progress = new ProgressBar(io, 'producing')
   try {
+    await checkEncoding(options)
     let line = 0
-    for await (const bytes of tracker.untilStopped(readInputs(session, options))) {
-      line++
-      const record = parseRecord(bytes, line)
-      if (line === 1) await checkPartitions(session, options, await target.ensureExists())
+    let count = 0
+    for await (const input of tracker.untilStopped(readInputs(session, options))) {
+      const record = parseRecord(input, ++line)
+      if (record === null) continue
+      if (++count === 1) await checkPartitions(session, options, await target.ensureExists())
       if (record.timestampMs !== undefined && !options.allowExpired)
         await target.checkRetention(record.timestampMs, line)
       if (throttle !== null) await throttle.acquire()
-      if (!io.isInteractive || options.file !== undefined) progress.update(line, null, `${line} records`)
+      if (!io.isInteractive || options.file !== undefined) progress.update(count, null, `${count} records`)
       tracker.track(producer.send(topic, record))
       if (tracker.pendingCount >= IN_FLIGHT_MAX) await Promise.race([producer.flush(), abandoned])
       await tracker.flushOutput()
@@ -106,18 +111,32 @@ async function produce(session: CliSession, topic: string, options: ProduceOptio
   return tracker.failure === null ? EXIT_OK : printError(io, json, tracker.failure)
 }
 
-/** Rejects an import from files before its first write if a record names a missing partition. A pipe cannot be read twice. */
+/** Returns whether a path can be read twice, unlike a pipe. */
+const isFile = (path: string) => statSync(path, { throwIfNoEntry: false })?.isFile()
+
+const encodingError = (message: string) => usageError(`${message}, or pass --binary to send the bytes unchanged`)
+
+/** Rejects an import from files before its first write if any part of them is not text. */
+async function checkEncoding({ file = [], binary, singleRecord }: ProduceOptions): Promise<void> {
+  if (binary || singleRecord) return
+  for (const path of file.filter(isFile)) {
+    const decode = createTextDecoder(path, encodingError)
+    for await (const chunk of fileChunks(path)) decode(chunk)
+    decode()
+  }
+}
+
+/** Rejects an import from files before its first write if a record names a missing partition. */
 async function checkPartitions(
   session: CliSession,
   options: ProduceOptions,
   partitionCount: number,
 ): Promise<void> {
-  const isFile = (path: string) => statSync(path, { throwIfNoEntry: false })?.isFile()
   if (!(options.fromJson || options.format?.includes('%p')) || !options.file?.every(isFile)) return
   const parseRecord = createRecordParser(options)
   let line = 0
-  for await (const bytes of readInputs(session, options)) {
-    const { partition = 0 } = parseRecord(bytes, ++line)
+  for await (const input of readInputs(session, options)) {
+    const partition = parseRecord(input, ++line)?.partition ?? 0
     if (partition >= partitionCount)
       throw new CliError(
         `input line ${line} is for partition ${partition}, but the topic has only ${formatCount(partitionCount, 'partition')}: add partitions, or pass --partition`,
@@ -125,7 +144,8 @@ async function checkPartitions(
   }
 }
 
-function checkOptions({ fromJson, key, keySeparator, format, singleRecord }: ProduceOptions): void {
+function checkOptions({ fromJson, key, keySeparator, format, singleRecord, binary }: ProduceOptions): void {
+  if (binary && fromJson) throw usageError('--binary cannot be used with --from-json, because JSON is text')
   if (key !== undefined && keySeparator !== undefined)
     throw usageError('--key cannot be used with --key-separator')
   if (fromJson === true && (key !== undefined || keySeparator !== undefined))
@@ -142,11 +162,12 @@ function checkOptions({ fromJson, key, keySeparator, format, singleRecord }: Pro
  */
 async function* readInputs(
   { io }: CliSession,
-  { file, singleRecord }: ProduceOptions,
-): AsyncGenerator<Buffer> {
-  for (const input of file === undefined ? [io.input()] : file.map(fileChunks)) {
+  { file, singleRecord, binary }: ProduceOptions,
+): AsyncGenerator<Buffer | string> {
+  for (const path of file ?? [null]) {
+    const input = path === null ? io.input() : fileChunks(path)
     if (singleRecord === true) yield await readAll(input)
-    else yield* splitLines(input)
+    else yield* binary ? splitLines(input) : readTextLines(input, path ?? 'stdin', encodingError)
   }
 }
 
@@ -264,15 +285,19 @@ class TargetTopic {
 
 /**
  * Returns a function that converts an input line to a record according to the `produce` options. Line numbers
- * start at 1.
+ * start at 1. The function returns null for a blank line of text.
  */
-function createRecordParser(options: ProduceOptions): LineParser {
+function createRecordParser(options: ProduceOptions) {
   const { partition, emptyAsNull, fromJson, header = [] } = options
   const headers = header.map(([name, value]) => ({ key: name, value: Buffer.from(value) }))
   const key = options.key === undefined ? null : Buffer.from(options.key)
   const read = createLineParser(options)
-  return (line, lineNumber) => {
-    const record = read(line, lineNumber)
+  // If the whole line is the value, only an empty line can be a tombstone.
+  const keepsEmpty = emptyAsNull && !fromJson && (options.format ?? options.keySeparator) === undefined
+  return (line: Buffer | string, lineNumber: number): OutgoingRecord | null => {
+    const isText = typeof line === 'string'
+    if (isText && line.trim() === '' && !(keepsEmpty && line === '')) return null
+    const record = read(isText ? Buffer.from(line) : line, lineNumber)
     const isEmpty = fromJson !== true && record.value?.length === 0
     return {
       ...record,
@@ -363,9 +388,9 @@ class SendTracker {
   }
 
   /** Yields input lines until `stop` is called. A pending read is then abandoned. */
-  async *untilStopped(lines: AsyncGenerator<Buffer>): AsyncGenerator<Buffer> {
+  async *untilStopped<Line>(lines: AsyncGenerator<Line>): AsyncGenerator<Line> {
     while (!this.#isStopped) {
-      const next = await new Promise<IteratorResult<Buffer> | null>((resolve, reject) => {
+      const next = await new Promise<IteratorResult<Line> | null>((resolve, reject) => {
         this.#wake = () => resolve(null)
         lines.next().then(resolve, reject)
       })
@@ -440,7 +465,8 @@ export function addProduceCommand(program: CliCommand): void {
     )
     .option('--rate <number>', 'maximum records per second', parseCount)
     .option('--file <path>', 'read from this file instead of stdin; repeatable', collectStrings)
-    .option('--single-record', 'send all of stdin, or each file, as one record')
+    .option('--binary', 'split the input only at LF, and send every line byte for byte')
+    .option('--single-record', 'send all of stdin, or each file, as one record, byte for byte')
     .allowExcessArguments()
     .kafkaAction(async (session, topic: string, options: ProduceOptions) => {
       const [, ...extraArgs] = command.args
