@@ -37,6 +37,12 @@ Durations combine the units \`ms\`, \`s\`, \`m\`, \`h\`, \`d\` and \`w\`, as in 
 If a request is delayed, the command prints the reason on stderr and keeps retrying. Most commands give up
 after 30 seconds, \`consume\` after one minute and \`produce\` after two.
 
+## Input files
+
+Save files and piped input as UTF-8. A byte order mark, line ends (LF, CRLF or CR), blank lines, and spaces around the
+value of a setting make no difference. Text in another encoding, such as UTF-16 or Windows-1252, is an error. Only
+\`produce --binary\`, \`produce --single-record\` and the body of \`webhook verify\` are read byte for byte.
+
 ## Environment variables
 
 | Variable | Meaning |
@@ -88,6 +94,8 @@ sasl.password=secret
 | \`sasl.oauthbearer.token.endpoint.url\` | \`file:///PATH\` of an OAuth token, which is read at every login. |
 | \`bootstrap.servers\`, \`http.url\` | Broker addresses, used if no option, \`MILLRACE_BOOTSTRAP\` or \`MILLRACE_HTTP\` gives them. |
 | \`http.api.key\` | API key to use for HTTP requests instead of the SASL credentials. |
+
+Other settings are ignored. A malformed name, or a typo of a name that the CLI reads, is an error.
 
 Commands that use the HTTP API send the same credentials. They use HTTPS if \`security.protocol\` is \`SSL\` or
 \`SASL_SSL\`, unless the address starts with \`http://\`.`

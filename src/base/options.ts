@@ -201,9 +201,8 @@ function parseText(definition: OptionDefinition, text: string): ParseResult<Pars
       return { value: splitList(text) }
     case 'string':
     case 'class':
-      return { value: trimmed }
     case 'password':
-      return { value: text }
+      return { value: trimmed }
   }
 }
 
@@ -235,12 +234,13 @@ function validateValue(definition: OptionDefinition, value: ParsedTypes[OptionTy
 }
 
 /**
- * Returns up to `count` names from `known` that resemble `name`, closest first, for "did you mean" hints. The
- * edit distance is limited to a third of the name's length, but at least 2. For a short name the limit is 1.
+ * Returns up to `count` names from `known` that resemble `name`, closest first, for "did you mean" hints. By
+ * default, the edit distance is limited to a third of the name's length, but at least 2. For a short name the limit is 1.
  */
-export function nearestNames(name: string, known: Iterable<string>, count = 3): string[] {
+export function nearestNames(name: string, known: Iterable<string>, count = 3, editsMax?: number): string[] {
   const input = name.slice(0, 200).toLowerCase()
-  const distanceMax = input.length < SHORT_NAME_LENGTH ? 1 : Math.max(2, Math.floor(input.length / 3))
+  const distanceMax =
+    editsMax ?? (input.length < SHORT_NAME_LENGTH ? 1 : Math.max(2, Math.floor(input.length / 3)))
   const matches: { name: string; distance: number }[] = []
   for (const candidate of known) {
     const distance = editDistance(input, candidate.toLowerCase(), distanceMax)

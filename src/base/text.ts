@@ -36,7 +36,7 @@ export function decodeText(bytes: Uint8Array, sourceName: string, toError?: Erro
 export const LINE_END = /\r\n|\n|\r/
 
 /** A line without its line end. The first line of the input has the number 1. */
-export interface TextLine {
+interface TextLine {
   readonly number: number
   readonly text: string
 }

@@ -182,6 +182,24 @@ test('exports CSV without formulas, and imports its JSON lines unchanged', async
   expect(await read('restored')).toEqual(await read('sheet'))
 })
 
+test('rejects an import that is not UTF-8, and accepts a byte order mark and CRLF', async () => {
+  await create('from-windows')
+  const ui = await open(api.httpUrl, 'topics/from-windows')
+  await ui.click('Import')
+  const text = '{"value":"müller"}\r\n\r\n'
+  const submit = async (buffer: Buffer) => {
+    await ui.dialog
+      .getByLabel('JSON lines file')
+      .setInputFiles({ name: 'a.jsonl', mimeType: 'text/plain', buffer })
+    await ui.dialog.getByRole('button', { name: 'Import' }).click()
+  }
+  await submit(Buffer.from(text, 'latin1'))
+  await ui.dialog.getByText(/read a.jsonl: expected UTF-8/).waitFor()
+  await submit(Buffer.from(`\ufeff${text}`))
+  await ui.see('Records imported')
+  expect(await read('from-windows')).toMatchObject([{ value: 'müller' }])
+})
+
 test('does not import records that retention would delete at once', async () => {
   await create('last-year')
   const ui = await open(api.httpUrl, 'topics/last-year')

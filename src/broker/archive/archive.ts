@@ -3,6 +3,7 @@ import { BufferPool } from '../../base/buffer-pool.ts'
 import { ByteBudget } from '../../base/byte-budget.ts'
 import { messageOf } from '../../base/errors.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
+import { decodeText } from '../../base/text.ts'
 import { PeriodicTask } from '../../base/timing.ts'
 import { readFileIfExists } from '../../storage/files/file-system.ts'
 import { parseEncryptionKey } from '../../storage/objects/encrypted-store.ts'
@@ -151,7 +152,9 @@ async function readKey({ options, fileSystem }: ArchiveDependencies): Promise<Bu
   const path = options.get('remote.storage.key.file')
   // Without a URL, this runs when another broker turns tiering on, and an error would stop the process.
   if (path === null || options.get('remote.storage.url') === null) return null
-  const key = parseEncryptionKey((await readFileIfExists(fileSystem, path))?.toString() ?? '')
+  const bytes = await readFileIfExists(fileSystem, path)
+  const key =
+    bytes && parseEncryptionKey(decodeText(bytes, path, (message) => new StoreError('rejected', message)))
   if (key !== null) return key
   const advice = "create it with 'openssl rand -base64 32'"
   throw new StoreError(

@@ -1,6 +1,7 @@
 import { backoffMs } from '../../base/backoff.ts'
 import { OptionsError } from '../../base/options.ts'
 import { boundedString, listOf, nullOr, objectOf } from '../../base/peer-schemas.ts'
+import { decodeText } from '../../base/text.ts'
 import { PeriodicTask } from '../../base/timing.ts'
 import {
   formatKeyFile,
@@ -223,7 +224,8 @@ export class SecretsKeyManager {
   async #readKeyFile(): Promise<void> {
     try {
       const content = await readFileIfExists(this.#fileSystem, this.#path)
-      const keys = content === null ? [] : parseKeyFile(content.toString())
+      const toStorageError = (reason: string) => new StorageError('unsupported-format', this.#path, reason)
+      const keys = content === null ? [] : parseKeyFile(decodeText(content, 'the file', toStorageError))
       this.#readError =
         keys === null
           ? `${this.#path} is not a valid secrets key file: it must have 1 to ${SECRETS_KEYS_MAX} lines, each with ${SECRETS_KEY_BYTES} base64-encoded bytes`

@@ -232,7 +232,7 @@ describe('properties parser', () => {
     ].join('\n')
     expect([...parseProperties(text)]).toEqual([
       ['a', '2'],
-      ['b', 'two words '],
+      ['b', 'two words'],
       ['c', 'three'],
       ['d', 'x,y'],
       ['e f', 'ü\t|\\'],

@@ -1,4 +1,5 @@
 import { OptionsError } from '../../base/options.ts'
+import { LINE_END } from '../../base/text.ts'
 
 /** The maximum length of a properties file, in characters. */
 const PROPERTIES_LENGTH_MAX = 1024 * 1024
@@ -16,7 +17,7 @@ interface Property {
 /**
  * Parses the java.util.Properties syntax of Kafka's server.properties. Supports `name=value`, `name:value`
  * and `name value` lines, comments that start with # or !, continuation lines, and the escapes `\n`, `\t`,
- * `\r`, `\f` and `\uXXXX`.
+ * `\r`, `\f` and `\uXXXX`. Values are trimmed, as Kafka's ConfigDef trims them.
  *
  * Returns the entries in file order, including repeated names, for which the caller should use the last
  * value.
@@ -32,7 +33,7 @@ export function parsePropertyEntries(text: string): Property[] {
     const separator = /^[ \t\f]*[=:]?[ \t\f]*/.exec(line.slice(nameEnd))![0]
     return {
       name: decodeEscapes(line.slice(0, nameEnd), number),
-      value: decodeEscapes(line.slice(nameEnd + separator.length), number),
+      value: decodeEscapes(line.slice(nameEnd + separator.length), number).trim(),
       line: number,
     }
   })
@@ -54,7 +55,7 @@ interface LogicalLine {
 
 function* logicalLines(text: string): Generator<LogicalLine> {
   let joined: LogicalLine | null = null
-  for (const [index, raw] of text.split(/\r\n|\n|\r/).entries()) {
+  for (const [index, raw] of text.split(LINE_END).entries()) {
     const line = raw.replace(/^[ \t\f]+/, '')
     if (joined === null && (line === '' || line[0] === '#' || line[0] === '!')) continue
     const number: number = joined?.number ?? index + 1

@@ -1,9 +1,9 @@
 import { exec } from 'node:child_process'
-import { createReadStream } from 'node:fs'
 import { parseEncryptionKey } from '../../storage/objects/encrypted-store.ts'
-import { CliError, usageError } from '../common/cli-error.ts'
+import { CliError, EXIT_USAGE, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { Io } from '../common/io/io.ts'
+import { readTextFile } from '../common/io/read-file.ts'
 
 /**
  * The source of a backup encryption key. The key itself is never an argument, which other users could see.
@@ -58,7 +58,8 @@ export async function readEncryptionKey({
     throw usageError('the encryption key file or command must not be empty')
   if (keyFile !== undefined && keyCommand !== undefined)
     throw usageError('specify either a key file or a key command, not both')
-  if (keyFile !== undefined) return parseKey(await readKeyFile(keyFile), `key file ${keyFile}`)
+  if (keyFile !== undefined)
+    return parseKey(readTextFile(keyFile, EXIT_USAGE, TEXT_BYTES_MAX), `key file ${keyFile}`)
   return keyCommand === undefined
     ? null
     : parseKey(await runKeyCommand(keyCommand), 'output of the key command')
@@ -70,16 +71,6 @@ function parseKey(text: string, source: string): Buffer {
   throw usageError(
     `the ${source} is not an encryption key: expected 32 random bytes in base64 or hex, such as the output of 'openssl rand -base64 32'`,
   )
-}
-
-async function readKeyFile(path: string): Promise<string> {
-  let text = ''
-  try {
-    for await (const chunk of createReadStream(path, { encoding: 'utf8', end: TEXT_BYTES_MAX })) text += chunk
-  } catch (error) {
-    throw usageError(`cannot read the key file: ${(error as Error).message}`)
-  }
-  return text
 }
 
 /**

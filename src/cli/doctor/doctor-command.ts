@@ -54,9 +54,7 @@ async function doctor(
   // checks.
   const brokerOptions = buildBrokerOptions(resolveStartupSettings({ ...options, insecure: true }))
   const { dataDirectory, listeners, httpListener } = brokerOptions
-  const ignored = settings.ignored.map(({ location, message }) =>
-    warn(location, `${message}: the broker ignores this setting`),
-  )
+  const ignored = settings.ignored.map(({ location, message }) => warn(location, message))
   const results: Diagnosis[] = [
     ...ignored,
     checkNodeVersion(),

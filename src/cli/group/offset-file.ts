@@ -1,3 +1,4 @@
+import { nonBlankLines } from '../../base/text.ts'
 import type { PartitionOffset } from '../../kafka-client/topic-partition.ts'
 import { CliError } from '../common/cli-error.ts'
 
@@ -12,12 +13,12 @@ export function formatOffsetFile(offsets: readonly PartitionOffset[]): string {
  * @throws CliError with the line number if a line is invalid
  */
 export function parseOffsetFile(text: string, path: string): PartitionOffset[] {
-  return text.split('\n').flatMap((line, index) => {
+  return nonBlankLines(text).flatMap(({ text: line, number }) => {
     const trimmed = line.trim()
-    if (trimmed === '' || trimmed.startsWith('#')) return []
+    if (trimmed.startsWith('#')) return []
     const [, topic, partition, offset] = /^"?([^\s,"]+)"?[\s,]+(\d{1,9})[\s,]+(\d{1,15})$/.exec(trimmed) ?? []
     if (topic === undefined)
-      throw new CliError(`invalid line ${index + 1} in ${path}: expected TOPIC PARTITION OFFSET`)
+      throw new CliError(`invalid line ${number} in ${path}: expected TOPIC PARTITION OFFSET`)
     return [{ topic, partition: Number(partition), offset: Number(offset) }]
   })
 }

@@ -1,11 +1,10 @@
-import { readFileSync } from 'node:fs'
 import { applyOffsetReset, planOffsetReset, type ResetTarget } from '../../kafka-client/admin/offset-reset.ts'
 import { CliError, EXIT_NOT_FOUND, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { POSITION_HELP } from '../common/help-text.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
-import { fileReadError } from '../common/io/read-file.ts'
+import { readTextFile } from '../common/io/read-file.ts'
 import { parseTopicSelections } from '../common/names/name-selection.ts'
 import { collectStrings, parseInteger, parseNonNegative } from '../common/option-parsers.ts'
 import { parsePosition } from '../common/time-arguments.ts'
@@ -71,18 +70,10 @@ async function groupResetOffsets(session: CliSession, groupId: string, options: 
 }
 
 function parseTarget({ to, shiftBy, toGroup, toFile }: ResetOptions, nowMs: number): ResetTarget {
-  if (toFile !== undefined) return { kind: 'offsets', offsets: readOffsets(toFile) }
+  if (toFile !== undefined) return { kind: 'offsets', offsets: parseOffsetFile(readTextFile(toFile), toFile) }
   if (toGroup !== undefined) return { kind: 'group', groupId: toGroup }
   if (shiftBy !== undefined) return { kind: 'committed', shift: shiftBy }
   return parsePosition(to!, nowMs, '--to')
-}
-
-function readOffsets(path: string) {
-  try {
-    return parseOffsetFile(readFileSync(path, 'utf8'), path)
-  } catch (error) {
-    throw error instanceof CliError ? error : fileReadError(path, error)
-  }
 }
 
 /** Registers the `group reset-offsets` command. */

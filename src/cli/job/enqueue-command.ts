@@ -130,7 +130,9 @@ export function defineJobEnqueueCommand(command: CliCommand): void {
     )
   withRetryOptions(command, 'job')
     .httpAction(jobEnqueue)
-    .details('The payload is any JSON value. If you omit it, each line of stdin that is not blank becomes one job.')
+    .details(
+      'The payload is any JSON value. If you omit it, each line of stdin that is not blank becomes one job.',
+    )
     .examples(
       `millrace job enqueue emails '{"to":"ann@example.com"}' --delay 10m`,
       'millrace job enqueue search 7 --name reindex --deduplication-id page:7 --debounce --delay 30s',

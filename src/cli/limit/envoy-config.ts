@@ -31,6 +31,8 @@ export interface EnvoyImportOptions {
    * unset, such a `*` is an error.
    */
   readonly wildcards?: 'trailing' | 'anywhere'
+  /** Receives a message for each key that has another effect than in envoyproxy/ratelimit. */
+  readonly warn?: (message: string) => void
 }
 
 const UNLIMITED = { algorithm: 'fixed_window', limit: REQUESTS_PER_UNIT_MAX, window: '1s' } as const
@@ -44,7 +46,7 @@ const SHARED_COUNTERS_RULE: LimitRule = {
 
 /**
  * Converts configuration files of envoyproxy/ratelimit to limits, by domain. Files with the same domain are
- * merged in order. Throws a CliError that names the line of anything that cannot be converted exactly.
+ * merged in order. Throws a CliError that names the line of anything that cannot be converted.
  */
 export function convertEnvoyConfig(
   files: readonly { readonly name: string; readonly text: string }[],
@@ -84,12 +86,16 @@ function* convertDescriptors(
   for (const descriptor of descriptors) {
     const fields = descriptor.fields(
       ...(['key', 'value', 'rate_limit', 'descriptors', 'shadow_mode', 'share_threshold'] as const),
-      ...(['quota_mode', 'detailed_metric', 'value_to_metric'] as const),
+      ...(['quota_mode', 'detailed_metric', 'value_to_metric', 'metadata'] as const),
     )
     if (parentPath.length === DESCRIPTOR_DEPTH_MAX)
       descriptor.fail(`descriptors can be nested at most ${DESCRIPTOR_DEPTH_MAX} levels deep`)
-    if (fields.quota_mode.asBoolean())
-      fields.quota_mode.fail('quota_mode is not supported; use shadow_mode to count without rejecting')
+    const isQuota = fields.quota_mode.asBoolean()
+    if (isQuota)
+      options.warn?.(
+        `${fields.quota_mode.location}: quota_mode is imported as shadow_mode, which never rejects`,
+      )
+    if (!fields.metadata.isNull) options.warn?.(`${fields.metadata.location}: metadata is not sent to Envoy`)
     // These two flags only affect Envoy's metric names, so they are validated and ignored.
     fields.detailed_metric.asBoolean()
     fields.value_to_metric.asBoolean()
@@ -100,7 +106,7 @@ function* convertDescriptors(
       descriptor.fail(`duplicate descriptor '${compositeKey(step)}', first at ${firstLocation}`)
     siblings.set(compositeKey(step), descriptor.location)
     const path = [...parentPath, step]
-    const isShadow = fields.shadow_mode.asBoolean()
+    const isShadow = fields.shadow_mode.asBoolean() || isQuota
     const children = fields.descriptors.asList()
     // A leaf without a limit is kept, because it exempts its requests from a less specific descriptor.
     if (!fields.rate_limit.isNull || children.length === 0)

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Limit } from '../../../sdk/javascript/src/generated/paths.ts'
+import { LINE_END } from '../../base/text.ts'
 import type { LimitRule } from '../../extensions/rate-limiter/rules/limit-rule.ts'
 import { CliError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
@@ -35,10 +36,11 @@ const PRESERVED_FIELDS = ['events', 'on_error', 'keys']
  */
 async function limitImport(context: HttpContext, names: string[], options: ImportOptions): Promise<void> {
   const { io, output, http } = context
-  const files = names.map((name) => ({ name, text: readTextFile(name) }))
+  // The YAML parser does not end a line at a lone CR.
+  const files = names.map((name) => ({ name, text: readTextFile(name).split(LINE_END).join('\n') }))
   // Imported lazily, because no other command needs the YAML parser.
   const { convertEnvoyConfig } = await import('./envoy-config.ts')
-  const domains = convertEnvoyConfig(files, options)
+  const domains = convertEnvoyConfig(files, { ...options, warn: (text) => io.log(`warning: ${text}`) })
   const changes: LimitChange[] = []
   for (const [domain, rules] of domains)
     changes.push(...(await diffLimits(io, new LimitsClient(http, { domain }), domain, rules)))

@@ -1,7 +1,9 @@
 import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { buffer } from 'node:stream/consumers'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
 import { EXIT_USAGE } from '../common/cli-error.ts'
 import { parseDatabaseUrl } from './database-url.ts'
 
@@ -58,6 +60,8 @@ async function sentTo(response: string, query: string, error: RegExp, connection
   const server = createServer((socket: Socket) => {
     socket.write(response)
     received.push(buffer(socket))
+    // Hang up after a password message.
+    socket.on('data', (data: Buffer) => data.includes('p\0\0\0') && socket.end())
   }).listen(0, '127.0.0.1')
   onTestFinished(() => void server.close())
   await once(server, 'listening')
@@ -75,6 +79,15 @@ it('sends neither the password nor the parameters of other tools to a server wit
 
 it('closes the socket if it has no password', async () => {
   expect(await sentTo(PASSWORD_REQUEST, 'sslmode=allow&password=', /PGPASSWORD/)).toHaveLength(1)
+})
+
+it('sends the first matching password of a password file that Notepad has saved', async () => {
+  const path = `${testDirectory()}/pgpass`
+  writeFileSync(path, '\ufeff127.0.0.1:*:shop:app:first\r\n\r\n*:*:*:*:second\r\n', { mode: 0o600 })
+  vi.stubEnv('PGPASSFILE', path)
+  onTestFinished(() => void vi.unstubAllEnvs())
+  const [sent] = await sentTo(PASSWORD_REQUEST, 'sslmode=disable&password=', /terminated/)
+  expect(sent).toContain('first\0')
 })
 
 it('does not fall back to plaintext after a timeout', async () => {

@@ -1,13 +1,17 @@
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { type ConnectionOptions, checkServerIdentity, type PeerCertificate } from 'node:tls'
 import pg from 'pg'
-import pgpass from 'pgpass'
+import pgpass from 'pgpass/lib/helper.js'
+import { tryOrNull } from '../../base/errors.ts'
+import { withPemLineBreaks } from '../../base/pem.ts'
+import { nonBlankLines } from '../../base/text.ts'
 import { formatHostAndPort, isLoopback } from '../../broker/options/host-and-port.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { Io } from '../common/io/io.ts'
+import { readSettingsFile } from '../common/io/read-file.ts'
 
 /** A PostgreSQL database, which is reached with libpq's rules for TLS. The driver's own rules differ. */
 export interface Database {
@@ -83,14 +87,9 @@ export function parseDatabaseUrl(url: string, variables: Io['variables']): Datab
     throw invalid('channel_binding', 'must be one of disable, prefer, require')
   const isSocket = host.startsWith('/')
 
-  // The driver's own lookup in ~/.pgpass is deprecated, and prints a warning.
-  const fromFile = () =>
-    new Promise<string | undefined>((resolve) =>
-      pgpass({ host: isSocket ? 'localhost' : host, port, database, user }, resolve),
-    )
   const password = async () =>
     setting('password') ||
-    (await fromFile()) ||
+    passwordFromFile({ host: isSocket ? 'localhost' : host, port, database, user }) ||
     Promise.reject(
       new Error('the server requires a password: set it in the database URL, PGPASSWORD or ~/.pgpass'),
     )
@@ -116,6 +115,16 @@ export function parseDatabaseUrl(url: string, variables: Io['variables']): Datab
   }
   const address = `${formatHostAndPort({ host, port })}/${database ?? ''}`
   return { address, isLocal: isSocket || isLoopback(host), connect }
+}
+
+/** Returns the first matching password in ~/.pgpass. The driver's own lookup is deprecated, and prints a warning. */
+function passwordFromFile(connection: Parameters<typeof pgpass.match>[0]): string | undefined {
+  const path = pgpass.getFileName()
+  const stats = tryOrNull(() => statSync(path))
+  if (stats === null || !pgpass.usePgPass(stats, path)) return undefined
+  return nonBlankLines(readSettingsFile(path))
+    .map(({ text }) => pgpass.parseLine(text))
+    .find((entry) => entry !== null && pgpass.match(connection, entry))?.password
 }
 
 function parametersOf(url: string): Map<string, string> {
@@ -146,7 +155,8 @@ function variableOf(name: string): string {
 /** As in libpq, every mode verifies the certificate chain if the root certificate file exists. */
 function tlsOptions(mode: string, setting: Setting, home: string): ConnectionOptions {
   const pathOf = (name: string, file: string) => setting(name) || join(home, '.postgresql', file)
-  const readIfExists = (path: string) => (existsSync(path) ? readFileSync(path) : undefined)
+  const readPem = (path: string) => withPemLineBreaks(readSettingsFile(path))
+  const readIfExists = (path: string) => (existsSync(path) ? readPem(path) : undefined)
   const root = pathOf('sslrootcert', 'root.crt')
   const ca = root === 'system' ? undefined : readIfExists(root)
   const isVerified = root === 'system' || ca !== undefined
@@ -158,11 +168,9 @@ function tlsOptions(mode: string, setting: Setting, home: string): ConnectionOpt
   return {
     ca,
     // Node.js reads only the first revocation list of each entry.
-    crl: readIfExists(pathOf('sslcrl', 'root.crl'))
-      ?.toString()
-      .split(/(?<=END X509 CRL-----)(?=.*BEGIN)/s),
+    crl: readIfExists(pathOf('sslcrl', 'root.crl'))?.split(/(?<=END X509 CRL-----)(?=.*BEGIN)/s),
     cert,
-    key: cert && readFileSync(pathOf('sslkey', 'postgresql.key')),
+    key: cert && readPem(pathOf('sslkey', 'postgresql.key')),
     passphrase: setting('sslpassword'),
     rejectUnauthorized: isVerified,
     checkServerIdentity: mode === 'verify-full' ? checkHost : () => undefined,

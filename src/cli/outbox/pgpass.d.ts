@@ -1,7 +1,13 @@
-declare module 'pgpass' {
-  /** Looks up a password in ~/.pgpass, or in the file that PGPASSFILE names. */
-  export default function pgpass(
-    connection: { host: string; port: number; database: string | undefined; user: string | undefined },
-    callback: (password: string | undefined) => void,
-  ): void
+declare module 'pgpass/lib/helper.js' {
+  type Connection = { host: string; port: number; database: string | undefined; user: string | undefined }
+  type Entry = { readonly password: string }
+  const pgpass: {
+    /** Returns the path in PGPASSFILE, or that of ~/.pgpass. */
+    getFileName(): string
+    /** Returns false, and prints a warning, if other users can access the file. */
+    usePgPass(stats: import('node:fs').Stats, path: string): boolean
+    parseLine(line: string): Entry | null
+    match(connection: Connection, entry: Entry): boolean
+  }
+  export default pgpass
 }

@@ -102,7 +102,7 @@ it('verifying another plan keeps the throttle, and --wait fails if the move is c
 
 it('partition reassign reports an invalid plan file', async () => {
   expect((await cli(`partition reassign --file ${writePlanFile('{')} --execute`)).notes[0]).toMatch(
-    /cannot read/,
+    /is not valid JSON/,
   )
   expect((await cli(`partition reassign --file ${writePlanFile('{}')} --execute`)).notes[0]).toMatch(
     /"partitions" array is missing/,

@@ -56,7 +56,7 @@ async function partitionReassign(
     throw usageError('specify exactly one of --generate, --execute, --verify or --cancel')
   if (generate === true) return generatePlan(session, topics, options)
   if (file === undefined) throw usageError('specify the reassignment plan with --file')
-  const plan = await readReassignmentFile(file)
+  const plan = readReassignmentFile(file)
   if (cancel === true) {
     const exitCode = await cancelReassignments(session, plan)
     await clearReplicationThrottle(session.cluster, topicsOf(plan))
@@ -161,7 +161,7 @@ async function generatePlan(
   { file, brokers: ids }: ReassignOptions,
 ): Promise<number> {
   const { io } = session
-  const topics = file === undefined ? names : [...names, ...(await readTopicsFile(file))]
+  const topics = file === undefined ? names : [...names, ...readTopicsFile(file)]
   if (topics.length === 0 || ids === undefined)
     throw usageError('--generate requires --brokers, and topics as arguments or in --file')
   const { brokers } = await describeBrokers(session.cluster)

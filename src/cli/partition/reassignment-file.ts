@@ -1,8 +1,8 @@
-import { readFile } from 'node:fs/promises'
 import { findDuplicates } from '../../base/collections.ts'
-import { messageOf } from '../../base/errors.ts'
 import type { TopicPartition } from '../../kafka-client/topic-partition.ts'
-import { CliError, usageError } from '../common/cli-error.ts'
+import { usageError } from '../common/cli-error.ts'
+import { parseJsonFile } from '../common/io/parse-json.ts'
+import { readTextFile } from '../common/io/read-file.ts'
 
 /**
  * A partition's replica assignment in a kafka-reassign-partitions.sh plan file. The first replica is the
@@ -20,8 +20,8 @@ const isNonNegativeInt32 = (value: unknown): value is number =>
  * `log_dirs`.
  * @throws CliError if the file is unreadable or invalid
  */
-export async function readReassignmentFile(path: string): Promise<ReassignmentEntry[]> {
-  const parsed = (await readJson(path)) as { readonly partitions?: unknown } | null
+export function readReassignmentFile(path: string): ReassignmentEntry[] {
+  const parsed = parseJsonFile(readTextFile(path), path) as { readonly partitions?: unknown } | null
   const partitions = parsed?.partitions
   if (!Array.isArray(partitions))
     throw usageError(`${path} is not a reassignment plan: the "partitions" array is missing`)
@@ -53,18 +53,10 @@ export function formatReassignmentFile(partitions: readonly ReassignmentEntry[])
  * Reads the topic names from a topics-to-move file: `{"version": 1, "topics": [{"topic"}]}`.
  * @throws CliError if the file is unreadable or invalid
  */
-export async function readTopicsFile(path: string): Promise<string[]> {
-  const parsed = (await readJson(path)) as { readonly topics?: unknown } | null
+export function readTopicsFile(path: string): string[] {
+  const parsed = parseJsonFile(readTextFile(path), path) as { readonly topics?: unknown } | null
   const topics = Array.isArray(parsed?.topics) ? parsed.topics : []
   const names = topics.map((entry: { readonly topic?: unknown } | null) => entry?.topic)
   if (names.length > 0 && names.every((name) => typeof name === 'string')) return names
   throw usageError(`${path} is not a topic list: expected {"topics": [{"topic": "NAME"}]}`)
-}
-
-async function readJson(path: string): Promise<unknown> {
-  try {
-    return JSON.parse(await readFile(path, 'utf8'))
-  } catch (error) {
-    throw new CliError(`cannot read ${path}: ${messageOf(error)}`)
-  }
 }

@@ -27,11 +27,19 @@ describe('input line format', () => {
     expect(read('%h|%v', '|v')).toMatchObject({ headers: [], value: Buffer.from('v') })
   })
 
+  it.each(['0x616E', '\\x616e', ' 616e '])('reads the hex field %j', (text) => {
+    expect(read('%v{hex}', text)).toMatchObject({ value: Buffer.from('an') })
+  })
+
   it.each([
     ['<%v>', 'v>', "line 7 does not start with '<'"],
     ['%k=%v', 'kv', "line 7 has no '=' after %k"],
     ['<%v>', '<v>>', 'line 7 has extra text after the end of the --format pattern'],
     ['%p %v', 'x v', "line 7 has 'x' for %p, which must be a non-negative integer"],
+    ['%v{hex}', '61zz', "line 7 has '61zz', which is not valid hex"],
+    ['%v{hex}', '616', 'not valid hex'],
+    ['%v{base64}', 'YQ==YQ==', 'not valid base64'],
+    ['%v{base64}', '"YQ=="', 'not valid base64'],
     ['%h %v', '=1 v', "line 7 has an invalid header '=1'"],
   ])('format %j rejects the line %j', (format, line, message) => {
     expect(() => read(format, line)).toThrow(message)

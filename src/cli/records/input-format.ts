@@ -67,7 +67,11 @@ function toFields(parts: readonly FormatPart[]): Field[] {
   return fields
 }
 
-function decodeField(bytes: Buffer, encoding: BinaryEncoding | null, fail: (reason: string) => never): Buffer {
+function decodeField(
+  bytes: Buffer,
+  encoding: BinaryEncoding | null,
+  fail: (reason: string) => never,
+): Buffer {
   if (encoding === null) return bytes
   const text = bytes.toString('latin1').trim()
   // Buffer.from ignores or stops at an invalid character.

@@ -1,6 +1,6 @@
-import { createTextDecoder } from '../../base/text.ts'
 import { createReadStream, statSync } from 'node:fs'
 import { RateThrottle } from '../../base/rate-throttle.ts'
+import { createTextDecoder } from '../../base/text.ts'
 import { describeConfigs } from '../../kafka-client/admin/config-admin.ts'
 import { findOrAutoCreateTopic, findTopic } from '../../kafka-client/admin/topic-admin.ts'
 import { isKafkaError } from '../../kafka-client/client-error.ts'
@@ -65,7 +65,8 @@ async function produce(session: CliSession, topic: string, options: ProduceOptio
   const producer = new Producer(cluster, { acks, compression, idempotent: options.idempotent && acks === -1 })
   const tracker = new SendTracker(session, topic)
   const parseRecord = createRecordParser(options)
-  if (io.isInteractive && options.file === undefined) {
+  const isTyped = io.isInteractive && options.file === undefined
+  if (isTyped) {
     target.warnIfMissing()
     io.log('type one record per line; press Ctrl-D to finish')
   }
@@ -92,7 +93,7 @@ async function produce(session: CliSession, topic: string, options: ProduceOptio
       if (record.timestampMs !== undefined && !options.allowExpired)
         await target.checkRetention(record.timestampMs, line)
       if (throttle !== null) await throttle.acquire()
-      if (!io.isInteractive || options.file !== undefined) progress.update(count, null, `${count} records`)
+      if (!isTyped) progress.update(count, null, `${count} records`)
       tracker.track(producer.send(topic, record))
       if (tracker.pendingCount >= IN_FLIGHT_MAX) await Promise.race([producer.flush(), abandoned])
       await tracker.flushOutput()
@@ -114,7 +115,8 @@ async function produce(session: CliSession, topic: string, options: ProduceOptio
 /** Returns whether a path can be read twice, unlike a pipe. */
 const isFile = (path: string) => statSync(path, { throwIfNoEntry: false })?.isFile()
 
-const encodingError = (message: string) => usageError(`${message}, or pass --binary to send the bytes unchanged`)
+const encodingError = (message: string) =>
+  usageError(`${message}, or pass --binary to send the bytes unchanged`)
 
 /** Rejects an import from files before its first write if any part of them is not text. */
 async function checkEncoding({ file = [], binary, singleRecord }: ProduceOptions): Promise<void> {

@@ -249,7 +249,7 @@ describe('schedule management', () => {
     expect((await brokerCli(`import ${file}`)).notes).toEqual(['imported 240 schedules'])
     await writeFile(file, 'tea')
     expect((await brokerCli(`import ${file}`)).notes).toEqual([
-      `error: line 1 of ${file} is not a valid schedule: expected one JSON object per line`,
+      `error: ${file} is not valid JSON: syntax error at line 1, column 2`,
     ])
   })
 

@@ -1,7 +1,6 @@
 import { InvalidArgumentError } from 'commander'
 import type { NewSchedule, Schedule } from '../../../sdk/javascript/src/generated/paths.ts'
 import type { RequestInput } from '../../../sdk/javascript/src/http-client.ts'
-import { parseObject } from '../../../sdk/javascript/src/transport/encoding.ts'
 import { isJson } from '../../base/json-syntax.ts'
 import { nonBlankLines } from '../../base/text.ts'
 import {
@@ -24,6 +23,7 @@ import {
   withDefinitionOptions,
 } from '../common/http/save-definition.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
+import { parseJsonFile } from '../common/io/parse-json.ts'
 import { readTextFile } from '../common/io/read-file.ts'
 import {
   collectKeyValues,
@@ -179,7 +179,7 @@ function unlessEmpty<Fields extends object>(fields: Fields): Fields | undefined 
  */
 async function scheduleImport({ io, json, output, http }: HttpContext, file: string): Promise<void> {
   const exported = nonBlankLines(readTextFile(file)).map(({ text, number }) =>
-    parseJsonLine(text, `line ${number} of ${file}`),
+    parseJsonLine(text, file, number),
   )
   const schedules = exported.filter((schedule) => !wasFinished(schedule))
   const lines = schedules.map((schedule) => JSON.stringify(schedule))
@@ -209,10 +209,10 @@ function wasFinished({ state, pattern }: Partial<Schedule>): boolean {
 }
 
 /** Parses an exported schedule. The broker validates its fields. */
-function parseJsonLine(line: string, location: string): Schedule {
-  const value = parseObject(line)
-  if (value !== null) return value as Schedule
-  throw new CliError(`${location} is not a valid schedule: expected one JSON object per line`)
+function parseJsonLine(line: string, file: string, number: number): Schedule {
+  const value = parseJsonFile(line, file, number)
+  if (typeof value === 'object' && value !== null) return value as Schedule
+  throw new CliError(`line ${number} of ${file} is not a valid schedule: expected one JSON object per line`)
 }
 
 function validateJson(text: string): string {

@@ -1,6 +1,8 @@
-import { readFileSync } from 'node:fs'
+import { nonBlankLines } from '../../base/text.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { Io } from '../common/io/io.ts'
+import { readSettingsFile } from '../common/io/read-file.ts'
+import { readTextLines } from '../common/io/split-lines.ts'
 
 /** Maximum password length that a broker accepts, in characters. */
 const PASSWORD_LENGTH_MAX = 4_096
@@ -12,8 +14,8 @@ export function randomPassword({ environment }: Io): string {
 }
 
 /**
- * Reads a new password from the first line of a file or piped stdin, or prompts twice without echo. Passwords
- * are never arguments, because other users could read them in the process list.
+ * Reads a new password from the first non-blank line of a file or piped stdin, or prompts twice without echo.
+ * Passwords are never arguments, because other users could read them in the process list.
  * @throws CliError if the password is unreadable, empty, too long or not confirmed
  */
 export async function readNewPassword(io: Io, path: string | undefined): Promise<string> {
@@ -26,12 +28,8 @@ export async function readNewPassword(io: Io, path: string | undefined): Promise
 
 async function readFromStdin(io: Io): Promise<string> {
   if (!io.isInteractive) {
-    let text = ''
-    for await (const chunk of io.input()) {
-      text += chunk.toString('latin1')
-      if (text.includes('\n') || text.length > PASSWORD_LENGTH_MAX * 4) break
-    }
-    return firstLine(Buffer.from(text, 'latin1').toString())
+    for await (const line of readTextLines(io.input(), 'stdin')) if (line.trim() !== '') return line
+    return ''
   }
   const [password, confirmation] = await io.promptSecrets(['Password: ', 'Confirm password: '])
   if (confirmation !== password) throw usageError('the passwords do not match; nothing was changed')
@@ -39,13 +37,5 @@ async function readFromStdin(io: Io): Promise<string> {
 }
 
 function readPasswordFile(path: string): string {
-  try {
-    return firstLine(readFileSync(path, 'utf8'))
-  } catch (error) {
-    throw usageError(`cannot read the password file: ${(error as Error).message}`)
-  }
-}
-
-function firstLine(text: string): string {
-  return text.split(/\r?\n/, 1)[0]!
+  return nonBlankLines(readSettingsFile(path))[0]?.text ?? ''
 }

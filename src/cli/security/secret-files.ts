@@ -3,7 +3,6 @@ import {
   existsSync,
   mkdirSync,
   readdirSync,
-  readFileSync,
   renameSync,
   rmSync,
   statSync,
@@ -12,6 +11,7 @@ import {
 import { dirname, join, resolve } from 'node:path'
 import { CliError } from '../common/cli-error.ts'
 import { OWNER_ONLY_MODE } from '../common/io/private-output.ts'
+import { readTextFile } from '../common/io/read-file.ts'
 
 /**
  * Creates a directory and its missing parents. Node's recursive mkdir is avoided because it can hang on paths
@@ -58,7 +58,7 @@ export class SecretFiles {
    */
   read(name: string): string | null {
     const path = join(this.directory, name)
-    return existsSync(path) ? wrapErrors(() => readFileSync(path, 'utf8')) : null
+    return existsSync(path) ? readTextFile(path) : null
   }
 
   /**

@@ -55,7 +55,7 @@ describe('millrace user', () => {
     const missing = await cli(`passwd dave --password-file ${directory}/none`)
     expect([missing.exitCode, missing.notes.join()]).toEqual([
       2,
-      expect.stringContaining('cannot read the password file: ENOENT'),
+      expect.stringContaining(`file not found: ${directory}/none`),
     ])
     await cli('delete dave')
   })

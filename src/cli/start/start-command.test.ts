@@ -478,16 +478,16 @@ describe('startup settings', () => {
   })
 
   describe('config file', () => {
-    const fileWithUnknownSettings = join(testDirectory(), 'odd.properties')
+    const fileWithKafkaSettings = join(testDirectory(), 'odd.properties')
     writeFileSync(
-      fileWithUnknownSettings,
-      '# ours\nlog.retention.hour=3\n\nnum.partitions=4\nzookeeper.connect=z:2181\n',
+      fileWithKafkaSettings,
+      '# ours\ninter.broker.protocol.version=3.9\n\nnum.partitions=4\nzookeeper.connect=z:2181\n',
     )
 
-    it('ignores unknown settings and warns with the file and line', async () => {
+    it('ignores settings that only Kafka has, and warns with the file and line', async () => {
       const { io, running } = startFake(false, {
         isTerminal: false,
-        overrides: { config: fileWithUnknownSettings },
+        overrides: { config: fileWithKafkaSettings },
       })
       await until(() => io.notes.length > 1)
       io.interrupt()
@@ -497,14 +497,35 @@ describe('startup settings', () => {
         .filter(({ level }) => level === 'warn')
       expect(warnings).toMatchObject([
         {
-          location: `${fileWithUnknownSettings}:2`,
-          msg: expect.stringMatching(
-            /^ignored a setting in the config file: Unknown configuration log.retention.hour; did you mean log.retention.hours .*$/,
-          ),
+          location: `${fileWithKafkaSettings}:2`,
+          msg: expect.stringContaining('inter.broker.protocol.version'),
         },
-        { location: `${fileWithUnknownSettings}:5`, msg: expect.stringContaining('zookeeper.connect') },
+        { location: `${fileWithKafkaSettings}:5`, msg: expect.stringContaining('zookeeper.connect') },
       ])
-      expect(resolved({ config: fileWithUnknownSettings })).toMatchObject({ 'num.partitions': '4' })
+      expect(resolved({ config: fileWithKafkaSettings })).toMatchObject({ 'num.partitions': '4' })
+    })
+
+    it.each([
+      ['authorizer.clas.name', 'authorizer.class.name'],
+      ['Super.Users', 'super.users'],
+      ['log_retention_hours', 'log.retention.hours'],
+    ])('rejects the unknown setting %s with its line and the nearest name', (name, nearest) => {
+      const config = join(testDirectory(), 'typo.properties')
+      writeFileSync(config, `# ours\n${name}=1\n`)
+      expect(() => buildBrokerOptions(resolveStartupSettings({ config }))).toThrow(
+        `${config}:2: Unknown configuration ${name}; did you mean ${nearest}`,
+      )
+    })
+
+    it.each([
+      'listener.name.external.max.connections',
+      'config.providers.file.class',
+      'rsm.config.storage.root',
+      'unstable.api.versions.enable',
+    ])('ignores the Kafka setting %s', (name) => {
+      const settings = resolveStartupSettings({ set: { [name]: '1' } })
+      expect(settings.ignored).toMatchObject([{ location: '--set' }])
+      expect(buildBrokerOptions(settings).configuredText(name)).toBeNull()
     })
 
     it('reports the file and line of an invalid value, unless it came from the command line', () => {

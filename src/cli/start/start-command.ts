@@ -59,7 +59,7 @@ export async function runStartCommand(
     write: (line) => io.tryLog(line),
   })
   for (const { location, message } of settings.ignored)
-    logger.warn(`ignored a setting in the config file: ${message}`, { location })
+    logger.warn(`ignored a setting: ${message}`, { location })
   io.ignoreOutputErrors()
   io.onUncaughtError((error) => {
     const { message, stack } = asError(error)
@@ -171,7 +171,7 @@ function readyLogFields(broker: RunningBroker): LogFields {
 
 const START_DETAILS = [
   '--set overrides the other options, which override the --config file. An unknown config name ' +
-    'is an error in --set, and a warning in the file.',
+    'is an error. A Kafka setting that Millrace does not use, such as zookeeper.connect, is ignored.',
   'If the default HTTP or peer port is in use, the broker logs a warning and starts without ' +
     'that listener. If you chose the address, startup fails instead. To disable either listener, ' +
     'use --set http.listener=none or --set peer.listener=none.',

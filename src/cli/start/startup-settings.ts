@@ -1,16 +1,14 @@
-import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { OptionsError, unknownOptionMessage } from '../../base/options.ts'
-import { brokerOptions } from '../../broker/options/broker-option-table.ts'
+import { OptionsError } from '../../base/options.ts'
 import { BrokerOptions } from '../../broker/options/broker-options.ts'
 import { isLoopback, parseHostAndPort } from '../../broker/options/host-and-port.ts'
+import { isIgnoredKafkaSetting } from '../../broker/options/ignored-kafka-settings.ts'
 import { insecureListenersError } from '../../broker/options/insecure-listeners.ts'
-import { brokerOptionDefinitionOf } from '../../broker/options/listener-options.ts'
 import { parsePropertyEntries } from '../../broker/options/properties.ts'
 import { type Address, formatAddress } from '../../kafka-client/connection/address.ts'
-import { EXIT_USAGE, usageError } from '../common/cli-error.ts'
+import { usageError } from '../common/cli-error.ts'
 import { BOOTSTRAP_DEFAULT } from '../common/connection/cli-session.ts'
-import { fileReadError } from '../common/io/read-file.ts'
+import { readSettingsFile } from '../common/io/read-file.ts'
 import { HTTP_DEFAULT } from '../common/option-parsers.ts'
 import type { OptionalListeners } from './start-broker.ts'
 
@@ -40,11 +38,11 @@ interface StartupSettings {
   readonly locations: ReadonlyMap<string, string>
   /** The listeners that the user did not configure, and that the broker can therefore start without. */
   readonly defaults: Required<OptionalListeners>
-  /** Unknown names in the config file. Like Kafka, the broker logs a warning and starts anyway. */
+  /** The Kafka settings that Millrace does not have. The broker logs a warning for each, and starts. */
   readonly ignored: readonly { readonly location: string; readonly message: string }[]
 }
 
-type FileSettings = Omit<StartupSettings, 'defaults'>
+type FileSettings = Pick<StartupSettings, 'values' | 'locations'>
 
 export const DATA_DEFAULT = './millrace-data'
 export const PEER_DEFAULT = '127.0.0.1:9192'
@@ -66,7 +64,14 @@ export function resolveStartupSettings(options: BrokerConfigFlags): StartupSetti
   }
   if (defaults.isHttpListenerOptional && !isPortConfigured(HTTP_DEFAULT, values))
     values.set('http.listener', HTTP_DEFAULT)
-  return { values, locations, defaults, ignored: file.ignored }
+  const ignored = [...values.keys()].filter(isIgnoredKafkaSetting).map((name) => {
+    values.delete(name)
+    return {
+      location: locations.get(name) ?? '--set',
+      message: `${name} is a Kafka setting that Millrace does not use`,
+    }
+  })
+  return { values, locations, defaults, ignored }
 }
 
 /** Returns whether this broker's Kafka or peer listener is configured with the port of `address`. */
@@ -80,10 +85,7 @@ function isPortConfigured(address: string, values: ReadonlyMap<string, string>):
  * Validates the merged settings and converts them to broker options.
  * @throws CliError that lists each invalid setting, with its file and line if it came from a file
  */
-export function buildBrokerOptions({
-  values,
-  locations,
-}: Pick<StartupSettings, 'values' | 'locations'>): BrokerOptions {
+export function buildBrokerOptions({ values, locations }: FileSettings): BrokerOptions {
   try {
     const options = BrokerOptions.from(values)
     const errorMessage =
@@ -115,7 +117,7 @@ function validateRemoteReachability(options: BrokerOptions): string | null {
   return `broker ${remotePeer} is on another machine, but remote clients cannot reach this broker at ${formatAddress(client)}: start this broker with --listen :${client.port}`
 }
 
-const EMPTY: FileSettings = { values: new Map(), locations: new Map(), ignored: [] }
+const EMPTY: FileSettings = { values: new Map(), locations: new Map() }
 
 /**
  * Returns the settings from command-line flags, plus the CLI's defaults for settings that are not configured
@@ -151,25 +153,14 @@ function commandLineSettings(
 }
 
 function readSettings(path: string): FileSettings {
-  const values = new Map<string, string>()
-  const locations = new Map<string, string>()
-  const ignored: { location: string; message: string }[] = []
-  for (const { name, value, line } of readProperties(path)) {
-    const location = `${path}:${line}`
-    if (brokerOptionDefinitionOf(name) !== null) {
-      values.set(name, value)
-      locations.set(name, location)
-    } else ignored.push({ location, message: unknownOptionMessage(name, Object.keys(brokerOptions)) })
-  }
-  return { values, locations, ignored }
-}
-
-function readProperties(path: string): ReturnType<typeof parsePropertyEntries> {
   try {
-    return parsePropertyEntries(readFileSync(path, 'utf8'))
+    const properties = parsePropertyEntries(readSettingsFile(path))
+    return {
+      values: new Map(properties.map(({ name, value }) => [name, value])),
+      locations: new Map(properties.map(({ name, line }) => [name, `${path}:${line}`])),
+    }
   } catch (error) {
-    if (error instanceof OptionsError) throw usageError(`${path}: ${error.message}`)
-    throw fileReadError(path, error, EXIT_USAGE)
+    throw error instanceof OptionsError ? usageError(`${path}: ${error.message}`) : error
   }
 }
 
@@ -179,6 +170,7 @@ function readProperties(path: string): ReturnType<typeof parsePropertyEntries> {
  */
 function withFileLocation(errorMessage: string, locations: ReadonlyMap<string, string>): string {
   const names = [...errorMessage.matchAll(/(?:^|\bconfiguration )([a-z][\w.]*)/g)].map(([, name]) => name!)
+  names.push(/^Unknown configuration ([^ ;]*)/.exec(errorMessage)?.[1] ?? '')
   const location = names.map((name) => locations.get(name)).find((found) => found !== undefined)
   return location === undefined ? errorMessage : `${location}: ${errorMessage}`
 }

@@ -1,10 +1,10 @@
 import { buffer } from 'node:stream/consumers'
 import { InvalidArgumentError } from 'commander'
-import { parseObject } from '../../../sdk/javascript/src/transport/encoding.ts'
 import { LINE_END } from '../../base/text.ts'
 import { CliError } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
+import { parseJsonFile } from '../common/io/parse-json.ts'
 import { readInputFile, readTextFile } from '../common/io/read-file.ts'
 import { collectStrings, parseDurationMs } from '../common/option-parsers.ts'
 import { verifyDelivery } from './verify-delivery.ts'
@@ -24,7 +24,7 @@ const TOLERANCE_MS = 5 * 60_000
 async function webhookVerify({ io, output }: CommandContext, options: VerifyOptions): Promise<void> {
   const { secret, header = {}, tolerance = TOLERANCE_MS } = options
   const headers = {
-    ...(options.headers === undefined ? {} : parseHeaders(readTextFile(options.headers))),
+    ...(options.headers === undefined ? {} : readHeaders(options.headers)),
     ...header,
   }
   const body = options.body === undefined ? await buffer(io.input()) : readInputFile(options.body)
@@ -34,21 +34,16 @@ async function webhookVerify({ io, output }: CommandContext, options: VerifyOpti
 }
 
 /**
- * Parses HTTP headers from a JSON object, as found in logs, or from one header per line, as curl and browsers
+ * Reads HTTP headers from a JSON object, as found in logs, or from one header per line, as curl and browsers
  * show them.
  */
-function parseHeaders(text: string): Record<string, string> {
+function readHeaders(path: string): Record<string, string> {
+  const text = readTextFile(path)
   const parsed = text.trimStart().startsWith('{')
-    ? parseJsonHeaders(text)
+    ? Object.entries(parseJsonFile(text, path) as object)
     : text.split(LINE_END).map(parseHeaderLine)
   const pairs = parsed.filter((pair) => pair !== null)
   return Object.fromEntries(pairs.map(([name, value]) => [name.toLowerCase(), String(value)]))
-}
-
-function parseJsonHeaders(text: string): readonly (readonly [string, unknown])[] {
-  const headers = parseObject(text)
-  if (headers === null) throw new CliError('the --headers file starts with { but is not valid JSON')
-  return Object.entries(headers)
 }
 
 function parseHeaderLine(line: string): readonly [string, string] | null {

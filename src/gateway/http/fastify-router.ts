@@ -262,9 +262,11 @@ function createJsonParser(app: FastifyInstance) {
   const parseAll = app.getDefaultJsonParser('error', 'error')
   return (
     request: FastifyRequest,
-    body: Buffer,
+    sent: Buffer,
     done: (error: Error | null, value?: unknown) => void,
   ): void => {
+    // A parser may ignore a byte order mark (RFC 8259, section 8.1). `curl -d @file` sends the file's.
+    const body = sent[0] === 0xef && sent[1] === 0xbb && sent[2] === 0xbf ? sent.subarray(3) : sent
     const { rawJsonFields, bodyBytesMax = rawJsonFields && RAW_BODY_BYTES_MAX } = exchangeOf(request).route!
     if (bodyBytesMax !== undefined && body.length > bodyBytesMax) {
       const detail = `the request body exceeds this operation's limit of ${bodyBytesMax} bytes: send smaller batches`

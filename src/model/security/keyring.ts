@@ -1,5 +1,6 @@
 import { createCipheriv, createDecipheriv, createHmac } from 'node:crypto'
 import { precondition } from '../../base/assert.ts'
+import { LINE_END } from '../../base/text.ts'
 
 export const SECRETS_KEY_BYTES = 32
 /** The maximum number of keys in one key file. */
@@ -25,7 +26,7 @@ interface DerivedKey {
  */
 export function parseKeyFile(text: string): readonly Buffer[] | null {
   const lines = text
-    .split('\n')
+    .split(LINE_END)
     .map((line) => line.trim())
     .filter((line) => line !== '' && !line.startsWith('#'))
   const isValid = lines.length > 0 && lines.length <= SECRETS_KEYS_MAX && lines.every((l) => KEY_LINE.test(l))

@@ -19,6 +19,10 @@ it('rereads a JWKS file on every call', async () => {
     await writeFile(path, text)
     expect(await source()).toBe(text)
   }
+  await writeFile(path, '\ufeff{}')
+  expect(await source()).toBe('{}')
+  await writeFile(path, '{}', 'utf16le')
+  await expect(source()).rejects.toThrow('expected UTF-8')
   await writeFile(path, Buffer.alloc(BYTES_MAX + 1))
   await expect(source()).rejects.toThrow('larger than')
   await rm(directory, { recursive: true })

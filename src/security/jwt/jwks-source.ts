@@ -3,6 +3,7 @@ import type { Readable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { ByteCollector } from '../../base/byte-collector.ts'
 import type { Environment } from '../../base/environment.ts'
+import { decodeText } from '../../base/text.ts'
 
 /**
  * Fetches the current JSON Web Key Set (RFC 7517) as text. Rejects with an error that gives the reason for a
@@ -58,5 +59,5 @@ async function readText(stream: Readable): Promise<string> {
     if (byteCount > BYTES_MAX) throw new Error(`the JWKS document is larger than ${BYTES_MAX} bytes`)
     document.add(chunk)
   }
-  return document.bytes.toString()
+  return decodeText(document.bytes, 'the JWKS document')
 }

@@ -2,6 +2,7 @@ import { createPrivateKey } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeAll, expect, it } from 'vitest'
+import { READABLE_FORMS, UNREADABLE_FORMS } from '../../../test/support/data/saved-forms.ts'
 import {
   inlineStore,
   type TlsMaterial,
@@ -36,6 +37,16 @@ it('decrypts a private key with ssl.key.password', async () => {
   await expect(load({ 'ssl.keystore.location': location })).rejects.toThrow('ssl.key.password is not set')
   const wrong = load({ 'ssl.keystore.location': location, 'ssl.key.password': 'Secret' })
   await expect(wrong).rejects.toThrow('ssl.key.password is wrong')
+})
+
+it('reads a PEM keystore that any program has saved as UTF-8, and rejects other encodings', async () => {
+  const text = material.server.key + material.server.certificate
+  for (const [form, save] of Object.entries(READABLE_FORMS)) {
+    const { chain } = await load({ 'ssl.keystore.location': file(save(text)) })
+    expect(chain[0]!.subject, form).toContain('CN=server')
+  }
+  for (const [form, save] of Object.entries(UNREADABLE_FORMS))
+    await expect(load({ 'ssl.keystore.location': file(save(text)) }), form).rejects.toThrow('expected UTF-8')
 })
 
 it('rejects a JKS keystore and shows the commands that convert it', async () => {

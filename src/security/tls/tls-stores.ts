@@ -9,7 +9,7 @@ import {
   TLSSocket,
 } from 'node:tls'
 import { tryOrNull } from '../../base/errors.ts'
-import { withPemLineBreaks } from '../../base/pem.ts'
+import { DER_SEQUENCE, decodePem, isJks, withPemLineBreaks } from '../../base/pem.ts'
 import { TlsError, type TlsOptions } from './tls-options.ts'
 
 /** The loaded keystore and truststore of a listener, with the options for its TLS context. */
@@ -30,9 +30,6 @@ const CERTIFICATE =
  * 200 KB.
  */
 const FILE_BYTES_MAX = 4 * 1024 * 1024
-const PEM_START = '-----BEGIN '
-const JKS_MAGIC = 0xfeedfeed
-const DER_SEQUENCE = 0x30
 /**
  * The default cipher suites, in order of preference. AES-128 is first because it is as strong in practice and
  * costs a fifth less. The rest follow Node's defaults.
@@ -115,7 +112,7 @@ async function loadKeystore(options: TlsOptions): Promise<Keystore> {
       'ssl.keystore.location: not set, but a TLS listener requires a private key and a certificate',
     )
   const bytes = await readStoreFile('ssl.keystore.location', location)
-  const text = pemOf(bytes)
+  const text = decodePem(bytes, location, (message) => new TlsError(`ssl.keystore.location: ${message}`))
   if (text !== null) return parsePemKeystore(text, text, password, `ssl.keystore.location: ${location}`)
   if (bytes[0] !== DER_SEQUENCE)
     throw unsupportedFormatError('ssl.keystore.location', location, bytes, 'KEYSTORE')
@@ -164,7 +161,7 @@ async function loadTruststore(options: TlsOptions): Promise<readonly X509Certifi
   const location = options.get('ssl.truststore.location')
   if (location === null) return []
   const bytes = await readStoreFile('ssl.truststore.location', location)
-  const text = pemOf(bytes)
+  const text = decodePem(bytes, location, (message) => new TlsError(`ssl.truststore.location: ${message}`))
   if (text === null) throw unsupportedFormatError('ssl.truststore.location', location, bytes, 'TRUSTSTORE')
   return parseCertificates(text, `ssl.truststore.location: ${location}`)
 }
@@ -193,11 +190,6 @@ async function readStoreFile(option: string, path: string): Promise<Buffer> {
   }
 }
 
-function pemOf(bytes: Buffer): string | null {
-  const text = bytes.toString('latin1')
-  return text.includes(PEM_START) ? text : null
-}
-
 /**
  * Creates the error for a store format that Node cannot read, including the command that converts it to PEM.
  */
@@ -207,7 +199,7 @@ function unsupportedFormatError(
   bytes: Buffer,
   name: 'KEYSTORE' | 'TRUSTSTORE',
 ): TlsError {
-  if (bytes.length >= 4 && bytes.readUInt32BE(0) === JKS_MAGIC)
+  if (isJks(bytes))
     return new TlsError(
       `${option}: ${path} is a JKS store, which is not supported; convert it with: keytool -importkeystore -srckeystore ${path} -destkeystore store.p12 -deststoretype PKCS12, then ${pemConversionCommand(name)}`,
     )

@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { systemEnvironment } from '../../base/environment.ts'
+import { decodeText } from '../../base/text.ts'
 import { type FileSystem, withFile } from '../files/file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
 import { parseEncryptionKey } from '../objects/encrypted-store.ts'
@@ -27,12 +28,14 @@ export async function readKeys(
     throw new StorageError('unsupported-format', name, reason)
   }
   const text = await ('file' in source
-    ? readText(fileSystem, source.file).catch(({ kind }: StorageError) =>
-        fail(
-          kind === 'missing'
-            ? 'the file does not exist'
-            : 'cannot read the file: check its type and permissions',
-        ),
+    ? readStart(fileSystem, source.file).then(
+        (bytes) => decodeText(bytes, 'the file', fail),
+        ({ kind }: StorageError) =>
+          fail(
+            kind === 'missing'
+              ? 'the file does not exist'
+              : 'cannot read the file: check its type and permissions',
+          ),
       )
     : runCommand(source.command, signal).catch(({ message }: Error) => fail(message)))
   const keys = text.trim().split(/\s+/).map(parseEncryptionKey)
@@ -43,11 +46,9 @@ export async function readKeys(
   return keys as Buffer[]
 }
 
-function readText(fileSystem: FileSystem, path: string): Promise<string> {
+function readStart(fileSystem: FileSystem, path: string): Promise<Buffer> {
   const buffer = Buffer.alloc(TEXT_BYTES_MAX + 1)
-  return withFile(fileSystem, path, 'read', async (file) =>
-    buffer.toString('latin1', 0, await file.read(buffer, 0)),
-  )
+  return withFile(fileSystem, path, 'read', async (file) => buffer.subarray(0, await file.read(buffer, 0)))
 }
 
 /** The command gets its own process group, so that one that hangs at every reload leaves no processes behind. */

@@ -88,14 +88,20 @@ describe('command config file', () => {
   })
 
   it('warns once about each unknown property', () => {
-    const io = ioWith('secruity.protocol=SSL\nshoe.size=43\nclient.id=a\nMIGHAgEAMBMGByqGSM49')
+    const io = ioWith('linger.mss=5\nshoe.size=43\nclient.id=a\nMIGHAgEAMBMGByqGSM49')
     for (let time = 0; time < 2; time++) expect(loadCommandConfig(io)).toEqual({ security: {} })
     const path = io.variables[COMMAND_CONFIG_ENV]
     expect(io.notes).toEqual([
-      `${path}: ignored unknown client setting secruity.protocol; did you mean security.protocol?`,
+      `${path}: ignored unknown client setting linger.mss; did you mean linger.ms?`,
       `${path}: ignored unknown client setting shoe.size`,
       `${path}: ignored line 4, which is not a client setting`,
     ])
+  })
+
+  it("only warns about other tools' settings", () => {
+    const io = ioWith('schema.registry.url=a\nbasic.auth.user.info=a\nssl.keystore.alias=a\nhttp.proxy=a')
+    expect(loadCommandConfig(io)).toEqual({ security: {} })
+    expect(io.notes).toHaveLength(4)
   })
 
   it('accepts standard Kafka client properties without a warning', () => {
@@ -107,6 +113,8 @@ describe('command config file', () => {
        queue.buffering.max.ms=5
        topic.auto.offset.reset=earliest
        topic.metadata.refresh.interval.ms=1000
+       https.ca.location=a
+       ssl.crl.location=a
        http.url=a:1`,
     )
     loadCommandConfig(io)
@@ -114,6 +122,13 @@ describe('command config file', () => {
   })
 
   it.each([
+    [
+      'secruity.protocol=SSL',
+      'line 1: unknown client setting secruity.protocol; did you mean security.protocol?',
+    ],
+    ['SASL_JAAS_CONFIG=a', 'did you mean sasl.jaas.config?'],
+    ['client.id=a\n"http.url": "a:1"', 'line 2'],
+    ['client.id=a\n-----END PRIVATE KEY-----', "line 2 does not start with a setting's name"],
     ['security.protocol=TLS', "invalid security.protocol 'TLS': expected one of PLAINTEXT, SSL"],
     ['security.protocol=SASL_SSL', 'sasl.mechanism is not set: expected one of PLAIN'],
     [
@@ -129,7 +144,7 @@ describe('command config file', () => {
       "is not in PEM format; convert it with 'keytool",
     ],
     ['security.protocol=SSL\nssl.ca.location=DIR/none', 'file not found'],
-    ['security.protocol=SSL\nssl.key.location=DIR/jks', 'a private key but no certificate'],
+    ['security.protocol=SSL\nssl.key.location=DIR/client.properties', 'a private key but no certificate'],
   ])('rejects invalid properties: %j', (properties, message) => {
     const files = { jks: Buffer.from([0xfe, 0xed, 0xfe, 0xed]).toString('latin1') }
     const io = ioWith(properties, {})

@@ -1,4 +1,3 @@
-import { readFile } from 'node:fs/promises'
 import { fileURLToPath } from 'node:url'
 import { OptionsError } from '../../../base/options.ts'
 import { parsePropertyEntries } from '../../../broker/options/properties.ts'
@@ -13,7 +12,7 @@ import { usageError } from '../cli-error.ts'
 import type { Io } from '../io/io.ts'
 import { readSettingsFile } from '../io/read-file.ts'
 import { loadClientKeyStore, loadClientTrustStore } from './key-stores.ts'
-import { unknownSettingWarnings } from './known-client-settings.ts'
+import { type ClientProperties, checkSettingNames } from './known-client-settings.ts'
 
 /**
  * Environment variable with the path of the client properties file. `--command-config` sets it, so child
@@ -56,9 +55,9 @@ const warnedCommands = new WeakSet<Io>()
 export function loadCommandConfig(io: Io, path = io.variables[COMMAND_CONFIG_ENV]): CommandConfig {
   if (path === undefined || path === '') return configFromVariables(io.variables)
   try {
-    const properties = parsePropertyEntries(String(readSettingsFile(path)))
-    if (!warnedCommands.has(io))
-      for (const warning of unknownSettingWarnings(properties)) io.log(`${path}: ${warning}`)
+    const properties = parsePropertyEntries(readSettingsFile(path))
+    const warnings = checkSettingNames(properties)
+    if (!warnedCommands.has(io)) for (const warning of warnings) io.log(`${path}: ${warning}`)
     warnedCommands.add(io)
     return parseCommandConfig(new Map(properties.map(({ name, value }) => [name, value])))
   } catch (error) {
@@ -104,7 +103,7 @@ export function securityHint(io: Io, settings: string): string {
  * Extracts the connection settings from Java or librdkafka client properties, and ignores all others.
  * @throws OptionsError if a setting is invalid
  */
-function parseCommandConfig(properties: ReadonlyMap<string, string>): CommandConfig {
+function parseCommandConfig(properties: ClientProperties): CommandConfig {
   const protocol = (properties.get('security.protocol') ?? 'PLAINTEXT').toUpperCase()
   if (!PROTOCOLS.includes(protocol))
     throw new OptionsError([
@@ -121,7 +120,7 @@ function parseCommandConfig(properties: ReadonlyMap<string, string>): CommandCon
   }
 }
 
-function parseTlsOptions(properties: ReadonlyMap<string, string>): TlsOptions {
+function parseTlsOptions(properties: ClientProperties): TlsOptions {
   const identification = properties.get('ssl.endpoint.identification.algorithm')
   const skipsHostnameCheck = identification !== undefined && /^(none)?$/i.test(identification)
   return {
@@ -134,7 +133,7 @@ function parseTlsOptions(properties: ReadonlyMap<string, string>): TlsOptions {
   }
 }
 
-function parseSaslOptions(properties: ReadonlyMap<string, string>): SaslOptions {
+function parseSaslOptions(properties: ClientProperties): SaslOptions {
   const configured = properties.get('sasl.mechanism') ?? properties.get('sasl.mechanisms')
   const mechanism = (configured ?? '').toUpperCase()
   if (!MECHANISMS.includes(mechanism))
@@ -157,7 +156,7 @@ function parseSaslOptions(properties: ReadonlyMap<string, string>): SaslOptions 
  * Builds SASL OAUTHBEARER options. The token file is read at every login, because another process refreshes
  * it.
  */
-function parseOauthOptions(properties: ReadonlyMap<string, string>): SaslOptions {
+function parseOauthOptions(properties: ClientProperties): SaslOptions {
   const url = properties.get('sasl.oauthbearer.token.endpoint.url') ?? ''
   if (!url.startsWith('file:'))
     throw new OptionsError([
@@ -166,12 +165,6 @@ function parseOauthOptions(properties: ReadonlyMap<string, string>): SaslOptions
   const path = fileURLToPath(url)
   return {
     mechanism: 'oauthbearer',
-    oauthBearerProvider: async () => {
-      try {
-        return { value: (await readFile(path, 'utf8')).trim() }
-      } catch (error) {
-        throw usageError(`cannot read the OAuth token file: ${(error as Error).message}`)
-      }
-    },
+    oauthBearerProvider: async () => ({ value: readSettingsFile(path).trim() }),
   }
 }

@@ -1,26 +1,22 @@
 import { OptionsError } from '../../../base/options.ts'
-import { withPemLineBreaks } from '../../../base/pem.ts'
+import { decodePem, isJks, withPemLineBreaks } from '../../../base/pem.ts'
 import type { TlsOptions } from '../../../kafka-client/connection/client-security.ts'
-import { readSettingsFile } from '../io/read-file.ts'
-
-type Properties = ReadonlyMap<string, string>
-
-const PEM_PREFIX = '-----BEGIN '
-/** The magic number at the start of a Java KeyStore (JKS) file. */
-const JKS_MAGIC = 0xfeedfeed
+import { EXIT_USAGE, usageError } from '../cli-error.ts'
+import { readInputFile, readSettingsFile } from '../io/read-file.ts'
+import type { ClientProperties, ClientSettingName } from './known-client-settings.ts'
 
 /**
  * Loads the trusted CAs from `ssl.truststore.*` (Java) or `ssl.ca.*` (librdkafka). If neither is set, Node's
  * default CAs apply.
  * @throws OptionsError if the truststore is not in PEM format
  */
-export function loadClientTrustStore(properties: Properties): Pick<TlsOptions, 'ca'> {
+export function loadClientTrustStore(properties: ClientProperties): Pick<TlsOptions, 'ca'> {
   const inlinePem = properties.get('ssl.truststore.certificates') ?? properties.get('ssl.ca.pem')
   if (inlinePem !== undefined) return { ca: withPemLineBreaks(inlinePem) }
   const path = properties.get('ssl.truststore.location') ?? properties.get('ssl.ca.location')
   if (path === undefined || path === 'probe') return {}
-  const ca = String(readSettingsFile(path))
-  if (ca.includes(PEM_PREFIX)) return { ca }
+  const ca = decodePem(readInputFile(path, EXIT_USAGE), path, usageError)
+  if (ca !== null) return { ca }
   throw new OptionsError([
     `truststore ${path} is not in PEM format; convert it with 'keytool -exportcert -rfc -keystore ${path} -alias NAME > ca.pem' ('keytool -list' shows the aliases)`,
   ])
@@ -32,23 +28,24 @@ export function loadClientTrustStore(properties: Properties): Pick<TlsOptions, '
  * @throws OptionsError if the keystore is JKS, or if only one of certificate and key is set
  */
 export function loadClientKeyStore(
-  properties: Properties,
+  properties: ClientProperties,
 ): Pick<TlsOptions, 'cert' | 'key' | 'passphrase' | 'pfx'> {
   const password = properties.get('ssl.key.password')
   const passphrase = password === undefined ? {} : { passphrase: password }
   const path = properties.get('ssl.keystore.location')
   if (path !== undefined) {
-    const store = readSettingsFile(path)
-    if (store.includes(PEM_PREFIX)) return { cert: store, key: store, ...passphrase }
-    if (store.length >= 4 && store.readUInt32BE() === JKS_MAGIC)
+    const store = readInputFile(path, EXIT_USAGE)
+    const pem = decodePem(store, path, usageError)
+    if (pem !== null) return { cert: pem, key: pem, ...passphrase }
+    if (isJks(store))
       throw new OptionsError([
         `${path} is a JKS keystore, which is not supported; convert it with 'keytool -importkeystore -srckeystore ${path} -destkeystore client.p12 -deststoretype PKCS12'`,
       ])
     return { pfx: store, passphrase: properties.get('ssl.keystore.password') ?? password ?? '' }
   }
-  const readInlineOrFile = (value: string, location: string): string | Buffer | undefined =>
+  const readInlineOrFile = (value: ClientSettingName, location: ClientSettingName): string | undefined =>
     properties.get(value) ??
-    (properties.has(location) ? readSettingsFile(properties.get(location)!) : undefined)
+    (properties.get(location) === undefined ? undefined : readSettingsFile(properties.get(location)!))
   const cert =
     properties.get('ssl.keystore.certificate.chain') ??
     readInlineOrFile('ssl.certificate.pem', 'ssl.certificate.location')
@@ -58,6 +55,5 @@ export function loadClientKeyStore(
     throw new OptionsError([
       `the client TLS settings have ${cert === undefined ? 'a private key but no certificate' : 'a certificate but no private key'}; set both`,
     ])
-  const restore = (pem: string | Buffer) => (typeof pem === 'string' ? withPemLineBreaks(pem) : pem)
-  return { cert: restore(cert), key: restore(key), ...passphrase }
+  return { cert: withPemLineBreaks(cert), key: withPemLineBreaks(key), ...passphrase }
 }

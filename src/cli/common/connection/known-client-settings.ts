@@ -1,4 +1,4 @@
-import { nearestNames } from '../../../base/options.ts'
+import { nearestNames, OptionsError } from '../../../base/options.ts'
 
 /** Config names of the Kafka 4.3 Java producer, consumer and admin clients. */
 const JAVA_SETTINGS = `
@@ -74,15 +74,40 @@ const LIBRDKAFKA_SETTINGS = `
   topic.metadata.refresh.interval.ms topic.metadata.refresh.sparse
 `
 
-/** Config names specific to the Millrace CLI, and one that the Java clients removed in Kafka 4. */
-const EXTRA_SETTINGS = ['http.url', 'http.api.key', 'auto.include.jmx.reporter']
+/** The names that the CLI reads. A misspelled one would silently change how it connects. */
+const READ_SETTINGS = [
+  ...([
+    'bootstrap.servers',
+    'metadata.broker.list',
+    'http.url',
+    'http.api.key',
+    'security.protocol',
+  ] as const),
+  ...(['sasl.mechanism', 'sasl.mechanisms', 'sasl.jaas.config', 'sasl.username', 'sasl.password'] as const),
+  ...(['ssl.truststore.certificates', 'ssl.truststore.location', 'ssl.ca.pem', 'ssl.ca.location'] as const),
+  ...(['ssl.keystore.location', 'ssl.keystore.password', 'ssl.keystore.certificate.chain'] as const),
+  ...(['ssl.keystore.key', 'ssl.key.pem', 'ssl.key.location', 'ssl.key.password'] as const),
+  ...(['ssl.certificate.pem', 'ssl.certificate.location', 'sasl.oauthbearer.token.endpoint.url'] as const),
+  ...(['ssl.endpoint.identification.algorithm', 'enable.ssl.certificate.verification'] as const),
+]
+/** The edits that still make a name a typo. With more, other tools' settings would count as typos. */
+const TYPO_EDITS_MAX = 2
+
+export type ClientSettingName = (typeof READ_SETTINGS)[number]
+
+/** The settings of a client file. Reading a name that `READ_SETTINGS` lacks does not compile. */
+export interface ClientProperties {
+  get(name: ClientSettingName): string | undefined
+}
 
 /** Prefix of topic-level settings in kcat config files. */
 const TOPIC_PREFIX = /^topic\./
 
 const KNOWN_SETTINGS: ReadonlySet<string> = new Set([
   ...`${JAVA_SETTINGS}${LIBRDKAFKA_SETTINGS}`.trim().split(/\s+/),
-  ...EXTRA_SETTINGS,
+  ...READ_SETTINGS,
+  // The Java clients removed it in Kafka 4.
+  'auto.include.jmx.reporter',
 ])
 
 /**
@@ -94,13 +119,21 @@ const SETTING_NAME_PATTERN = /^[\w-]+(?:\.[\w-]+)+$|^[a-z_]+$/
 /**
  * Returns a warning for each client property that no known client supports, with a spelling suggestion if one
  * is close.
+ * @throws OptionsError if a name is malformed, or is a typo of a name that the CLI reads
  */
-export function unknownSettingWarnings(
+export function checkSettingNames(
   properties: readonly { readonly name: string; readonly line: number }[],
 ): readonly string[] {
   return properties
     .filter(({ name }) => !(KNOWN_SETTINGS.has(name) || KNOWN_SETTINGS.has(name.replace(TOPIC_PREFIX, ''))))
     .map(({ name, line }) => {
+      const [intended] = nearestNames(name.replace(/[_-]/g, '.'), READ_SETTINGS, 1, TYPO_EDITS_MAX)
+      if (intended !== undefined)
+        throw new OptionsError([`line ${line}: unknown client setting ${name}; did you mean ${intended}?`])
+      if (!/^[a-z][\w.-]*$/i.test(name))
+        throw new OptionsError([
+          `line ${line} does not start with a setting's name: write name=value, or end the previous line with \\ to continue its value`,
+        ])
       if (!SETTING_NAME_PATTERN.test(name)) return `ignored line ${line}, which is not a client setting`
       const [suggestion] = nearestNames(name, KNOWN_SETTINGS, 1)
       return `ignored unknown client setting ${name}${suggestion === undefined ? '' : `; did you mean ${suggestion}?`}`

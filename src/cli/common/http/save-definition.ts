@@ -1,8 +1,8 @@
 import type { RequestInput } from '../../../../sdk/javascript/src/http-client.ts'
-import { parseObject } from '../../../../sdk/javascript/src/transport/encoding.ts'
 import { mergeSettings } from '../../../endpoint/merge-settings.ts'
 import { CliError, EXIT_USAGE, usageError } from '../cli-error.ts'
 import type { CliCommand } from '../command-runner.ts'
+import { parseJsonFile } from '../io/parse-json.ts'
 import { readTextFile } from '../io/read-file.ts'
 import { collectStrings } from '../option-parsers.ts'
 import { hasHttpStatus, nullIfNotFound } from './broker-http-error.ts'
@@ -104,7 +104,7 @@ function removeField(fields: unknown, path: string): boolean {
 }
 
 function readDefinitionFile(file: string): Fields {
-  const value = parseObject(readTextFile(file))
-  if (value !== null && !Array.isArray(value)) return { ...value }
+  const value = parseJsonFile(readTextFile(file), file)
+  if (typeof value === 'object' && value !== null && !Array.isArray(value)) return { ...value }
   throw new CliError(`invalid definition in ${file}: the file must contain a JSON object`)
 }

@@ -4,6 +4,7 @@ import { CliError, EXIT_USAGE, usageError } from '../cli-error.ts'
 
 /** The maximum size of a file that a command reads at once. */
 const FILE_BYTES_MAX = 256 * 1024 * 1024
+const SETTINGS_BYTES_MAX = 4 * 1024 * 1024
 const CHUNK_BYTES = 64 * 1024
 
 /**
@@ -46,7 +47,7 @@ export function fileReadError(path: string, error: unknown, exitCode?: number): 
   return new CliError(`cannot read ${path}: ${reason}`, exitCode)
 }
 
-/** Reads a config, key or certificate file. A failure is a usage error. */
-export function readSettingsFile(path: string): Buffer {
-  return readInputFile(path, EXIT_USAGE)
+/** Reads a config, key, password or certificate file as text. A failure is a usage error. */
+export function readSettingsFile(path: string): string {
+  return readTextFile(path, EXIT_USAGE, SETTINGS_BYTES_MAX)
 }

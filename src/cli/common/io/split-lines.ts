@@ -57,5 +57,6 @@ export async function* readTextLines(
 }
 
 function checkLineLength(length: number): void {
-  if (length > LINE_BYTES_MAX) throw new CliError(`an input line exceeds the limit of ${LINE_BYTES_MAX} bytes`)
+  if (length > LINE_BYTES_MAX)
+    throw new CliError(`an input line exceeds the limit of ${LINE_BYTES_MAX} bytes`)
 }

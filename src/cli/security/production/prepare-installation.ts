@@ -179,8 +179,6 @@ async function createSources(
  */
 function renderHostConfigs(files: SecretFiles, { hosts }: InstallationPlan): readonly string[] {
   const settings = resolveStartupSettings({ config: join(files.directory, 'broker.properties') })
-  if (settings.ignored.length > 0)
-    throw usageError(settings.ignored.map(({ location, message }) => `${location}: ${message}`).join('; '))
   buildBrokerOptions(settings)
   for (const [name, value] of settings.values)
     if (isForOneMachine(name, value))
