@@ -32,7 +32,7 @@ never creates one. \`set\` does both, and keeps the settings that you omit.
 If a name starts with \`-\`, put it last, after \`--\`: \`millrace lock acquire --ttl 1m -- -abc\`. Join such a value to
 its option with \`=\`: \`--tenant=-abc\`. Scripts that pass generated IDs should always use these forms.
 
-Durations combine the units \`ms\`, \`s\`, \`m\`, \`h\`, \`d\` and \`w\`, as in \`90s\` or \`1h30m\`.
+Write [durations and sizes](units.md) as \`90s\`, \`1h30m\`, \`20MB\` or \`1GiB\`.
 
 If a request is delayed, the command prints the reason on stderr and keeps retrying. Most commands give up
 after 30 seconds, \`consume\` after one minute and \`produce\` after two.

@@ -16,6 +16,7 @@ const IGNORED_KEYWORDS = new Set([
   'pattern',
   'propertyNames',
   'required',
+  'x-duration',
 ])
 const PRIMITIVES: Readonly<Record<string, string>> = {
   boolean: 'boolean',

@@ -9,7 +9,7 @@ import { formatBytes } from './common/io/format-quantities.ts'
 import { formatProgressLine, ProgressBar } from './common/io/progress-bar.ts'
 import { splitLines } from './common/io/split-lines.ts'
 import { renderTable } from './common/io/table.ts'
-import { formatDuration, parseDuration, parsePosition, splitRange } from './common/time-arguments.ts'
+import { formatDuration, parsePosition, splitRange } from './common/time-arguments.ts'
 import { compileOutputFormat } from './records/output-format.ts'
 
 const record = {
@@ -122,19 +122,6 @@ describe('table rendering', () => {
 })
 
 describe('time arguments', () => {
-  it.each([
-    ['90s', 90_000],
-    ['1h30m', 5_400_000],
-    ['2d', 172_800_000],
-    ['250ms', 250],
-  ])('parses the duration %s', (text, ms) => {
-    expect(parseDuration(text)).toBe(ms)
-  })
-
-  it.each(['', '5', 'h', '1y', '1 h', '-1h'])('rejects the duration %j', (text) => {
-    expect(parseDuration(text)).toBeNull()
-  })
-
   it.each([
     ['beginning', { kind: 'earliest' }],
     ['end', { kind: 'latest' }],

@@ -177,6 +177,14 @@ export function definitionName(noun: string) {
   return string(`The ${noun} name: up to 200 letters, digits, dots, hyphens and underscores.`, { pattern })
 }
 
+/**
+ * Returns the schema of a duration such as `1h30m`, or of one of `words`. Validation rewrites a duration to one unit,
+ * such as `90m`, so that brokers of every release can read a stored definition.
+ */
+export function duration(description: string, words: readonly string[] = []) {
+  return string(description, { 'x-duration': { words } })
+}
+
 /** Returns `schema` for validation and typing, and publishes `documented` in the OpenAPI document instead. */
 export function documentedAs<const Schema>(schema: Schema, documented: JsonSchema): Schema {
   return { ...schema, [OPENAPI_SCHEMA]: documented }

@@ -41,7 +41,7 @@ test('throttles and cancels a move, and drains a broker after the page has close
     await producer.send('orders', { partition: 0, value: Buffer.alloc(900_000) })
   await producer.close()
   const ui = await open(api.httpUrl, 'cluster?tab=moves')
-  await cli(await ui.act('Set throttle', { 'MiB/s per broker': '0.03125' }))
+  await cli(await ui.act('Set throttle', { 'Bytes per second per broker': '32KiB' }))
   await ui.see('32 KiB/s')
   await ui.click('replica map')
   await cli(await ui.act('Move', { 'Broker 3': false, 'Broker 2': true }, ui.row('orders:0')))
@@ -190,13 +190,16 @@ test('aborts transactions and edits quotas with hostile names', async () => {
   await ui.fill({
     'Applies to': 'User and client ID',
     'Client ID': MARKUP,
-    'Produce per broker (MiB/s)': '2',
+    'Produce per broker (bytes/s)': '2MiB',
   })
   await ui.audit('cluster-quota-add')
   await cli(await ui.submit())
   await cli(`quota set cluster_consumer_byte_rate=1000001 --default user --name 'client-id=${MARKUP}'`)
   await cli(
-    await ui.act('Edit quota', { 'Produce per broker (MiB/s)': '', 'Consume per broker (MiB/s)': '1' }),
+    await ui.act('Edit quota', {
+      'Produce per broker (bytes/s)': '',
+      'Consume per broker (bytes/s)': '1MiB',
+    }),
   )
   expect((await api.call('GET', '/v1/quotas')).body['quotas']).toEqual([
     {
@@ -210,7 +213,7 @@ test('aborts transactions and edits quotas with hostile names', async () => {
 
   await ui.click('Clients')
   const client_id = await ui.row('ANONYMOUS').getByRole('cell').first().innerText()
-  await cli(await ui.act('Set quota', { 'Produce per broker (MiB/s)': '1' }, ui.row(client_id)))
+  await cli(await ui.act('Set quota', { 'Produce per broker (bytes/s)': '1MiB' }, ui.row(client_id)))
   expect((await api.call('GET', '/v1/quotas')).body['quotas']).toEqual([
     { entity: { client_id }, values: { producer_byte_rate: 1_048_576 } },
   ])

@@ -1,6 +1,6 @@
-import { UNIT_MS } from '../duration.ts'
 import { jsonText } from '../json-text.ts'
 import { isTimeZone } from '../time-zone.ts'
+import { readDurationMs, UNIT_MS } from '../units.ts'
 import { CALENDAR_UNITS, type CalendarUnit, calendarWindows } from './calendar-windows.ts'
 import { CONCURRENCY_LIMIT_MAX, ConcurrencyMeter } from './concurrency-meter.ts'
 import { epochAlignedWindows, FixedWindowMeter } from './fixed-window-meter.ts'
@@ -73,8 +73,6 @@ export const AMOUNT_MAX = 1_000_000_000
 export const KEYS_DEFAULT = 100_000
 const KEYS_MAX = 10_000_000
 const PARTS_DEFAULT = 60
-/** Matches a duration such as `500ms` or `10s`. */
-export const DURATION_PATTERN = /^([1-9]\d{0,8})(ms|s|m|h|d)$/
 const DURATION_MS_MAX = 366 * UNIT_MS.d
 export const DURATION_REQUIREMENT = 'be a duration such as 500ms, 10s, 1m, 1h or 1d, up to 366d'
 
@@ -203,10 +201,8 @@ export function windowMsOf({ window }: LimitDefinition): number | null {
 
 /** Parses a duration such as `10s` into ms. Returns null if it is malformed or exceeds 366 days. */
 export function parseLimitDurationMs(text: unknown): number | null {
-  const match = typeof text === 'string' ? DURATION_PATTERN.exec(text) : null
-  if (match === null) return null
-  const ms = Number(match[1]) * UNIT_MS[match[2] as keyof typeof UNIT_MS]
-  return ms <= DURATION_MS_MAX ? ms : null
+  const ms = typeof text === 'string' ? readDurationMs(text) : null
+  return ms !== null && Number.isInteger(ms) && ms > 0 && ms <= DURATION_MS_MAX ? ms : null
 }
 
 /**

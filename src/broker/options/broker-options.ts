@@ -1,4 +1,6 @@
+import { messageOf } from '../../base/errors.ts'
 import { type OptionDefinition, OptionsError, parseOption, unknownOptionMessage } from '../../base/options.ts'
+import { toBaseUnit } from '../../base/units.ts'
 import { BROKER_LIST_OPTIONS } from '../../model/broker/broker-state.ts'
 import {
   type BrokerOptionName,
@@ -67,6 +69,13 @@ export class BrokerOptions {
   static from(settings: Readonly<Record<string, string>> | ReadonlyMap<string, string>): BrokerOptions {
     const texts = new Map(settings instanceof Map ? settings : Object.entries(settings))
     const errors: string[] = []
+    for (const [name, text] of texts)
+      try {
+        texts.set(name, toBaseUnit(name, text))
+      } catch (error) {
+        errors.push(messageOf(error))
+        texts.delete(name)
+      }
     for (const [name, text] of texts) {
       if (isBrokerOption(name)) continue
       const option = parseListenerOptionName(name)

@@ -35,7 +35,7 @@ async function apiKeyCreate(context: HttpContext, options: CreateOptions): Promi
   if ((patterns.length === 0) !== (allow.length === 0))
     throw usageError('to restrict an API key, pass both --allow and a resource such as --topic NAME')
   if (preset !== undefined && allow.length > 0) throw usageError('pass either --preset or --allow')
-  const lifetimeMs = parseDurationOption('--expires', expires, '90d') ?? undefined
+  const lifetimeMs = parseDurationOption('--expires', expires) ?? undefined
   const create = async (owner: string | undefined, scope: ScopeRule[]) => {
     const body = { owner, description, expires_in_ms: lifetimeMs, ...(scope.length === 0 ? {} : { scope }) }
     const { data } = await http.POST('/v1/api-keys', { body })

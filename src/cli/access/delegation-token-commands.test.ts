@@ -55,7 +55,7 @@ it('a delegation token can be renewed by its renewer and authenticates until it 
 
 it('token create rejects an invalid lifetime and a token-authenticated connection', async () => {
   expect((await cli('token create --lifetime soon', 'alice', 'a')).notes).toEqual([
-    "error: invalid --lifetime 'soon': expected a duration such as 12h or 7d",
+    "error: invalid --lifetime 'soon': expected a duration such as 500ms, 30s or 1h30m",
   ])
   const [{ token, password }] = jsonOf(await cli('token create --json', 'alice', 'a')) as [
     { token: string; password: string },

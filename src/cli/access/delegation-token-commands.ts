@@ -23,7 +23,7 @@ interface CreateOptions {
  */
 async function tokenCreate({ io, json, output, cluster }: CliSession, options: CreateOptions): Promise<void> {
   const { owner = null, renewer = [], lifetime } = options
-  const lifetimeMs = parseDurationOption('--lifetime', lifetime, '12h or 7d', 1)
+  const lifetimeMs = parseDurationOption('--lifetime', lifetime, 1)
   const token = await createToken(cluster, owner, renewer, lifetimeMs)
   const password = token.hmac.toString('base64')
   if (json) return output.json({ ...tokenToJson(token), password })
@@ -57,7 +57,7 @@ async function tokenRenew(
   options: { for?: string },
 ): Promise<number> {
   const { output } = session
-  const periodMs = parseDurationOption('--for', options.for, '12h or 7d', 1)
+  const periodMs = parseDurationOption('--for', options.for, 1)
   return forEachName(session, ids, async (id) => {
     const expiresMs = await renewToken(session.cluster, id, periodMs)
     await output.status(

@@ -17,7 +17,7 @@ import type { CliCommand } from '../common/command-runner.ts'
 import { BrokerHttpClient, type HttpOptions } from '../common/http/broker-http-client.ts'
 import { BrokerHttpError, hasHttpStatus } from '../common/http/broker-http-error.ts'
 import type { Io } from '../common/io/io.ts'
-import { parseByteRate, parseDirectory } from '../common/option-parsers.ts'
+import { parseBytes, parseDirectory } from '../common/option-parsers.ts'
 import { type EncryptionKeyOptions, resolveRepositoryKey, withKeyOptions } from './encryption-key.ts'
 
 /** Options of every `backup` command that specify how to access the backup repository. */
@@ -250,7 +250,7 @@ function snapshotFromResponse(snapshot: Snapshot): ClusterSnapshot {
 /** Creates the `--rate` option, which throttles a backup. */
 export function rateOption(): Option {
   const description = 'maximum bytes per second to read from the brokers, such as 50M'
-  return new Option('--rate <bytes>', description).argParser(parseByteRate)
+  return new Option('--rate <bytes>', description).argParser(parseBytes)
 }
 
 /** A mistyped directory would look like a repository without backups. @throws CliError */

@@ -18,7 +18,7 @@ import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatBytes } from '../common/io/format-quantities.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { listTopicPartitions } from '../common/names/resolve-partitions.ts'
-import { parseCount } from '../common/option-parsers.ts'
+import { parseBytes, parseCount } from '../common/option-parsers.ts'
 import { LatencySamples } from './latency-samples.ts'
 
 /** The options of `bench`. */
@@ -213,7 +213,7 @@ export function addBenchCommand(program: CliCommand): void {
     .command('bench')
     .description('measure produce and consume throughput and latency')
     .option('--records <count>', 'number of records to produce', parseCount, 100_000)
-    .option('--record-bytes <count>', 'size of each record in bytes', parseCount, 1_024)
+    .option('--record-bytes <bytes>', 'size of each record, such as 100 or 1KiB', parseBytes, 1_024)
     .option('--partitions <count>', 'number of partitions in the temporary topic', parseCount, 1)
     .addOption(acksOption())
     .choiceOption('--compression <codec>', 'compression codec', COMPRESSIONS, 'none')

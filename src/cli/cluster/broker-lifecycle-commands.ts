@@ -26,7 +26,7 @@ import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatBytes } from '../common/io/format-quantities.ts'
 import { checkBrokerExists } from '../common/names/name-arguments.ts'
-import { parseByteRate, parseNonNegative } from '../common/option-parsers.ts'
+import { parseBytes, parseNonNegative } from '../common/option-parsers.ts'
 import { POLL_INTERVAL_MS, parseWaitMs, pollPartitions } from '../common/reassignments.ts'
 import { applyBalancePlan, waitForRebalance } from './rebalance-command.ts'
 
@@ -332,7 +332,7 @@ export function addBrokerLifecycleCommands(broker: CliCommand): void {
     .option(
       '--throttle <rate>',
       'limit replication to this many bytes per second, such as 20MB; --wait removes the limit when done',
-      parseByteRate,
+      parseBytes,
     )
     .option('--wait <duration>', 'wait up to this long for the reassignment to finish, such as 1h')
     .kafkaAction(brokerAdd)

@@ -33,7 +33,7 @@ interface HealthOptions {
  */
 async function clusterHealthCheck(context: CommandContext, options: HealthOptions): Promise<number> {
   const { io, interruptSignal } = context
-  const waitMs = parseDurationOption('--wait', options.wait, '30s') ?? 0
+  const waitMs = parseDurationOption('--wait', options.wait) ?? 0
   const { environment } = io
   const brokersMin = options.brokers ?? 1
   const deadlineMs = environment.monotonicMs() + waitMs

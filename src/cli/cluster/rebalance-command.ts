@@ -13,7 +13,7 @@ import { EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatBytes } from '../common/io/format-quantities.ts'
-import { parseByteRate } from '../common/option-parsers.ts'
+import { parseBytes } from '../common/option-parsers.ts'
 import { cancelReassignments, parseWaitMs, startReassignments, waitForPlan } from '../common/reassignments.ts'
 
 /** The options of `cluster rebalance`. */
@@ -101,7 +101,7 @@ export function addClusterRebalanceCommand(cluster: CliCommand): void {
     .option(
       '--throttle <rate>',
       'limit replication to this many bytes per second, such as 20MB; --wait removes the limit when done',
-      parseByteRate,
+      parseBytes,
     )
     .option('--wait <duration>', 'wait up to this long for the reassignment to finish, such as 1h')
     .option('--cancel', 'cancel all reassignments in the cluster and remove replication throttles')

@@ -1,8 +1,9 @@
 import { InvalidArgumentError } from 'commander'
+import { messageOf } from '../../base/errors.ts'
 import { parseInt64 } from '../../base/int64.ts'
+import { parseDuration, parseSize } from '../../base/units.ts'
 import { type Address, parseAddress } from '../../kafka-client/connection/address.ts'
 import { usageError } from './cli-error.ts'
-import { parseDuration } from './time-arguments.ts'
 
 const COUNT_MAX = 2 ** 31 - 1
 
@@ -43,15 +44,20 @@ export function parseInt64Text(text: string): string {
   return text
 }
 
-const BYTE_UNITS: Readonly<Record<string, number>> = { '': 1, K: 1e3, M: 1e6, G: 1e9 }
+/** Runs a parser of `units.ts`, and reports its error as that of the option. */
+function asOptionValue(parse: () => number): number {
+  try {
+    return parse()
+  } catch (error) {
+    throw new InvalidArgumentError(`${messageOf(error)}.`)
+  }
+}
 
-/** Parses a rate in bytes per second: an integer with an optional decimal unit, such as `20MB`. */
-export function parseByteRate(text: string): number {
-  const [, digits, unit] = /^(\d{1,12})([KMG]?)B?$/i.exec(text) ?? []
-  const rate = Number(digits) * BYTE_UNITS[(unit ?? '').toUpperCase()]!
-  if (digits === undefined || rate < 1 || !Number.isSafeInteger(rate))
-    throw new InvalidArgumentError('expected a rate in bytes per second, such as 20MB.')
-  return rate
+/** Parses a positive size, or a rate in bytes per second, such as `20MB`. */
+export function parseBytes(text: string): number {
+  const bytes = asOptionValue(() => parseSize(text))
+  if (bytes === 0) throw new InvalidArgumentError('expected at least 1 byte.')
+  return bytes
 }
 
 /**
@@ -187,7 +193,12 @@ export const HTTP_DEFAULT = '127.0.0.1:9644'
  * @throws InvalidArgumentError if the text is not a duration
  */
 export function parseDurationMs(text: string): number {
-  const durationMs = parseDuration(text)
-  if (durationMs === null) throw new InvalidArgumentError('expected a duration such as 500ms, 30s or 1h30m.')
-  return durationMs
+  return asOptionValue(() => parseDuration(text))
+}
+
+/** Parses a count per duration, such as `100/1m`. `100/s` means `100/1s`. */
+export function parseRateLimit(text: string): { limit: number; window: string } {
+  const [, limit, window] = /^(\d+)\/(.+)$/.exec(text) ?? []
+  if (window === undefined) throw new InvalidArgumentError('expected a count and a duration, such as 100/1m.')
+  return { limit: parseCount(limit!), window: /^[a-z]+$/i.test(window) ? `1${window}` : window }
 }

@@ -39,7 +39,7 @@ export interface PlannedReassignment extends TopicPartition {
  * @throws CliError if the value is not a duration
  */
 export function parseWaitMs(wait: string | undefined): number | null {
-  return parseDurationOption('--wait', wait, '10m')
+  return parseDurationOption('--wait', wait)
 }
 
 /**

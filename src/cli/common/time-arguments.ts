@@ -1,14 +1,7 @@
-import { sumDurationMs } from '../../base/duration.ts'
+import { tryOrNull } from '../../base/errors.ts'
+import { expectedDuration, parseDuration, readDurationMs } from '../../base/units.ts'
 import type { StartPosition } from '../../kafka-client/topic-partition.ts'
 import { usageError } from './cli-error.ts'
-
-/**
- * Parses a duration such as `90s`, `1h30m` or `2d` into milliseconds. Returns null if the text is invalid.
- */
-export function parseDuration(text: string): number | null {
-  if (!/^(?:\d+(?:ms|[smhdw]))+$/.test(text)) return null
-  return sumDurationMs(text)
-}
 
 /** Formats a duration for display: `350ms`, `12.3s`, `4m05s`, `3h20m`, `2d4h`. */
 export function formatDuration(durationMs: number): string {
@@ -37,8 +30,8 @@ export function parsePosition(input: string, nowMs: number, option = '--from'): 
   if (/^\+\d{1,15}$/.test(text)) return { kind: 'earliest', shift: Number(text) }
   if (/^-\d{1,15}$/.test(text)) return { kind: 'latest', shift: Number(text) }
   if (/^@\d{1,15}$/.test(text)) return { kind: 'timestamp', timestampMs: parseUnixTimeMs(text.slice(1)) }
-  const durationMs = parseDuration(text)
-  if (durationMs !== null) return { kind: 'timestamp', timestampMs: Math.max(0, nowMs - durationMs) }
+  const agoMs = parseAgo(text, option)
+  if (agoMs !== null) return { kind: 'timestamp', timestampMs: Math.max(0, nowMs - agoMs) }
   if (/^\d{4}-\d{2}-\d{2}/.test(text)) {
     const timestampMs = Date.parse(text)
     if (!Number.isNaN(timestampMs)) return { kind: 'timestamp', timestampMs }
@@ -46,6 +39,15 @@ export function parsePosition(input: string, nowMs: number, option = '--from'): 
   throw usageError(
     `invalid ${option} '${input}': expected beginning, end, an offset, -5 (5 before the end), a duration ago (1h), a time (2026-01-31T12:00:00Z) or @MILLISECONDS`,
   )
+}
+
+/**
+ * Parses a time option that is given as a duration before now. Returns null if the text has another form.
+ * @throws CliError that names `option` if the duration is ambiguous
+ */
+export function parseAgo(text: string, option: string): number | null {
+  const isDuration = readDurationMs(text.replace(',', '.').replace('M', 'm')) ?? readDurationMs(text)
+  return isDuration === null ? null : parseDurationOption(option, text)
 }
 
 /**
@@ -80,16 +82,16 @@ export function formatTimestamp(timestampMs: number): string {
 
 /**
  * Parses the value of a duration option into milliseconds. Returns null if the option is absent.
- * @throws CliError that names `option` and suggests `example` if the value is invalid or too short
+ * @throws CliError that names `option` if the value is invalid or too short
  */
 export function parseDurationOption(
   option: string,
   text: string | undefined,
-  example: string,
   durationMsMin = 0,
 ): number | null {
   if (text === undefined) return null
-  const durationMs = parseDuration(text)
+  const durationMs = tryOrNull(() => parseDuration(text))
   if (durationMs !== null && durationMs >= durationMsMin) return durationMs
-  throw usageError(`invalid ${option} '${text}': expected a duration such as ${example}`)
+  const expected = durationMs === null ? expectedDuration(text) : `at least ${durationMsMin}ms`
+  throw usageError(`invalid ${option} '${text}': expected ${expected}`)
 }

@@ -2,7 +2,7 @@ import type { Job } from '../../../sdk/javascript/src/generated/paths.ts'
 import { TimeZone } from '../../base/time-zone.ts'
 import { JOB_STATES } from '../../extensions/jobs/state/job-commands.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { formatTimestamp, parseDuration } from '../common/time-arguments.ts'
+import { formatTimestamp, parseAgo } from '../common/time-arguments.ts'
 import { parseZonedTime } from '../schedule/schedule-options.ts'
 
 /** The command-line options that select jobs. A job must match all of them. */
@@ -38,7 +38,7 @@ export function toJobFilter(options: JobFilterOptions, nowMs: number) {
   const { state, name, deduplicationId, search, errorType, errorFingerprint, since, until } = options
   const toTime = (text: string | undefined, option: string) => {
     if (text === undefined) return undefined
-    const agoMs = parseDuration(text)
+    const agoMs = parseAgo(text, option)
     return formatTimestamp(agoMs === null ? parseZonedTime(text, new TimeZone('UTC'), option) : nowMs - agoMs)
   }
   return {

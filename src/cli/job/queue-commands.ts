@@ -1,4 +1,3 @@
-import { InvalidArgumentError } from 'commander'
 import type { JobRateLimit, Queue, QueueSettings } from '../../../sdk/javascript/src/generated/paths.ts'
 import { JOB_STATES } from '../../extensions/jobs/state/job-commands.ts'
 import type { HttpContext } from '../common/command-context.ts'
@@ -11,7 +10,7 @@ import {
   withDefinitionOptions,
 } from '../common/http/save-definition.ts'
 import { formatFields } from '../common/io/output.ts'
-import { parseCount, parseDurationMs, parseNonNegative } from '../common/option-parsers.ts'
+import { parseCount, parseDurationMs, parseNonNegative, parseRateLimit } from '../common/option-parsers.ts'
 import { formatDuration } from '../common/time-arguments.ts'
 import { type RetryOptions, toRetry, withRetryOptions } from './retry-options.ts'
 
@@ -128,12 +127,6 @@ async function queueDelete({ io, output, http }: HttpContext, queues: readonly s
 }
 
 /** Parses `N/WINDOW`, such as `100/1m` or `100/m`. The broker validates the window. */
-function parseRateLimit(text: string): JobRateLimit {
-  const [, limit, window] = /^(\d+)\/(\w+)$/.exec(text) ?? []
-  if (window === undefined) throw new InvalidArgumentError('expected N/WINDOW, such as 100/1m.')
-  return { limit: parseCount(limit!), window: /^\d/.test(window) ? window : `1${window}` }
-}
-
 function defineQueueSetCommand(command: CliCommand): void {
   withRetryOptions(command, 'queue')
     .description('create a job queue, or change its settings')

@@ -17,7 +17,7 @@ import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
 import { type Column, formatFields } from '../common/io/output.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { escapeControlChars } from '../common/io/table.ts'
-import { parseByteRate, parseDurationMs, parseNonNegative } from '../common/option-parsers.ts'
+import { parseBytes, parseDurationMs, parseNonNegative } from '../common/option-parsers.ts'
 import { formatDuration } from '../common/time-arguments.ts'
 import { definitionOf, type LinkOptions, withLinkOptions } from './link-options.ts'
 
@@ -415,7 +415,7 @@ export function addLinkCommands(program: CliCommand): void {
   command('verify <name>')
     .description('compare the records and group offsets with the source, by reading both clusters')
     .option('--topics <topic,...>', TOPICS_HELP, splitList)
-    .option('--throttle <rate>', 'maximum read rate of each broker, such as 20MB', parseByteRate)
+    .option('--throttle <rate>', 'maximum read rate of each broker, such as 20MB', parseBytes)
     .httpAction(linkVerify)
     .details(
       'Exits with code 1 if it finds a difference, or cannot compare everything. After a promotion, that includes records and consumers that were left behind at the source. If you interrupt it, the brokers finish their comparisons.',

@@ -7,7 +7,7 @@ import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { loadCommandConfig } from '../common/connection/command-config.ts'
 import type { Io } from '../common/io/io.ts'
-import { parseByteRate } from '../common/option-parsers.ts'
+import { parseBytes } from '../common/option-parsers.ts'
 
 const CERTIFICATE_PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g
 
@@ -49,7 +49,7 @@ export function withLinkOptions(command: CliCommand): CliCommand {
     .option('--acls', 'also copy the ACLs of these topics and groups')
     .option('--no-acls', 'do not copy ACLs (default)')
     .option('--throttle <rate>', 'maximum fetch rate of each broker, such as 20MB, or none', (text) =>
-      text === 'none' ? text : parseByteRate(text),
+      text === 'none' ? text : parseBytes(text),
     )
     .option(
       '--attach',

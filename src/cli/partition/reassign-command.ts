@@ -16,7 +16,7 @@ import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK, usageError } from '../c
 import type { CliCommand } from '../common/command-runner.ts'
 import { type CliSession, printError } from '../common/connection/cli-session.ts'
 import { listAllPartitions, resolvePartitions, targetReplicas } from '../common/names/resolve-partitions.ts'
-import { collectIntegers, parseByteRate } from '../common/option-parsers.ts'
+import { collectIntegers, parseBytes } from '../common/option-parsers.ts'
 import {
   cancelReassignments,
   filterReassignments,
@@ -209,7 +209,7 @@ export function addPartitionReassignCommand(partition: CliCommand): void {
     .option(
       '--throttle <rate>',
       'limit replication to this many bytes per second, such as 20MB, until --verify or --wait finishes',
-      parseByteRate,
+      parseBytes,
     )
     .option('--wait <duration>', 'wait up to this long for the reassignment to finish, such as 1h')
     .kafkaAction(partitionReassign)

@@ -9,6 +9,7 @@ import { withHttpOption } from '../common/http/http-options.ts'
 import type { Io } from '../common/io/io.ts'
 import { formatJson } from '../common/io/json-output.ts'
 import { OWNER_ONLY_MODE, restrictToOwner } from '../common/io/private-output.ts'
+import { parseDurationMs } from '../common/option-parsers.ts'
 
 /** The supported profile types, keyed by their path under `/debug/profile/`. */
 const PROFILES = {
@@ -81,7 +82,7 @@ async function saveProfile(chunks: AsyncGenerator<Buffer>, output: string): Prom
 }
 
 function parseSeconds(text: string): number {
-  const seconds = /^\d+(\.\d+)?$/.test(text) ? Number(text) : 0
+  const seconds = /^\d+(\.\d+)?$/.test(text) ? Number(text) : parseDurationMs(text) / 1_000
   if (seconds <= 0 || seconds > 300)
     throw new InvalidArgumentError('expected a number of seconds greater than 0 and at most 300.')
   return seconds

@@ -73,9 +73,9 @@ describe('millrace quota', () => {
     ['set producer_byte_rate=5', 2, 'specify which clients the quota applies to with --name or --default'],
     ['set producer_byte_rate --name user=u', 2, 'QUOTA=NUMBER'],
     [
-      'set producer_byte_rate=5MB --name user=u',
+      'set request_percentage=5MB --name user=u',
       2,
-      "'5MB' for producer_byte_rate: expected a number without a unit, or none",
+      "'5MB' for request_percentage: expected a number, or none",
     ],
     ['set connection_creation_rate=5 --name user=u', 2, 'applies to addresses (use --name ip=ADDRESS)'],
     ['set producer_byte_rate=5 --name group=g', 2, 'user, client-id or ip'],

@@ -6,6 +6,7 @@ import {
   type QuotaEntityType,
 } from '../../broker/net/quotas/quota-entity.ts'
 import { appliedQuota, quotaLevels } from '../../broker/net/quotas/quota-levels.ts'
+import { configValue } from '../../kafka-client/admin/config-admin.ts'
 import { alterQuotas, describeQuotas } from '../../kafka-client/admin/quota-admin.ts'
 import { ANONYMOUS } from '../../model/security/access-control.ts'
 import { usageError } from '../common/cli-error.ts'
@@ -138,9 +139,9 @@ function parseQuotas(pairs: readonly string[]): ReadonlyMap<string, number | nul
   return new Map(
     pairs.map((pair) => {
       const [quota, text] = splitPair(pair, usage)
-      const value = text === NONE ? null : Number(text)
+      const value = text === NONE ? null : Number(configValue(quota, text))
       if (text.trim() === '' || Number.isNaN(value))
-        throw usageError(`invalid value '${text}' for ${quota}: expected a number without a unit, or ${NONE}`)
+        throw usageError(`invalid value '${text}' for ${quota}: expected a number, or ${NONE}`)
       return [quota, value]
     }),
   )

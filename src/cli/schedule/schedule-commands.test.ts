@@ -82,7 +82,10 @@ describe('schedule preview', () => {
       ['@daily', '--from', 'tomorrow'],
       "invalid --from 'tomorrow': expected a time such as 2026-03-28 or 2026-03-28T12:00Z",
     ],
-    [['@daily', '--jitter', '5'], "invalid --jitter '5': expected a duration such as 30s or 5m"],
+    [
+      ['@daily', '--jitter', '5'],
+      "invalid --jitter '5': expected a duration such as 500ms, 30s or 1h30m; 5 could mean 5s or 5ms",
+    ],
     [['@daily', '--dst', 'never'], 'Allowed choices are vixie, skip, literal'],
   ])('rejects %s with a helpful error', async (args, message) => {
     const result = await cli('preview', ...args)

@@ -73,7 +73,7 @@ export function scheduleFromOptions(pattern: string, options: ScheduleTimingOpti
   const zones = new TimeZoneCache()
   const settings = { dialect, zone, dst, name }
   const baseSchedule = parseOrThrow(pattern, settings, zones)
-  const jitterMs = parseDurationOption('--jitter', options.jitter, '30s or 5m') ?? 0
+  const jitterMs = parseDurationOption('--jitter', options.jitter) ?? 0
   const startMs =
     options.start === undefined ? undefined : parseZonedTime(options.start, baseSchedule.zone, '--start')
   const endMs =

@@ -22,7 +22,7 @@ interface TransactionListOptions {
 /** Implements `transaction list`: lists transactional IDs with their producers and states. */
 async function transactionList(session: CliSession, options: TransactionListOptions): Promise<void> {
   const { output, cluster } = session
-  const openLongerThanMs = parseDurationOption('--open-for', options.openFor, '15m')
+  const openLongerThanMs = parseDurationOption('--open-for', options.openFor)
   const transactions = await listTransactions(cluster, {
     states: options.state ?? [],
     ...(openLongerThanMs === null ? {} : { openLongerThanMs }),

@@ -1,4 +1,3 @@
-import { InvalidArgumentError } from 'commander'
 import type { NewWebhook, WebhookRetry } from '../../../sdk/javascript/src/generated/paths.ts'
 import type { RequestInput } from '../../../sdk/javascript/src/http-client.ts'
 import { groupBy } from '../../base/collections.ts'
@@ -19,6 +18,7 @@ import {
   collectStrings,
   parseCount,
   parseDurationMs,
+  parseRateLimit,
 } from '../common/option-parsers.ts'
 import { describeBlockedWebhook, printSigningSecret } from './webhook-api.ts'
 
@@ -106,14 +106,6 @@ function buildDefinition(url: string | undefined, options: SetOptions): RequestI
   }
 }
 
-/** Parses a request rate such as `100/1s`. */
-function parseRate(text: string): NonNullable<SetOptions['rate']> {
-  const [, limit, count = '1', unit] = /^(\d{1,9})\/(\d{1,9})?(ms|s|m|h|d)$/.exec(text) ?? []
-  if (limit === undefined)
-    throw new InvalidArgumentError('expected a request count and a duration, such as 100/1s.')
-  return { limit: Number(limit), window: `${count}${unit}` }
-}
-
 /** Defines the options, help and action of `webhook set` on a subcommand that the caller created. */
 export function defineWebhookSetCommand(command: CliCommand): void {
   command
@@ -157,7 +149,7 @@ export function defineWebhookSetCommand(command: CliCommand): void {
       'maximum number of concurrent webhook requests (default: 10)',
       parseCount,
     )
-    .option('--rate <count/duration>', 'maximum webhook request rate, such as 100/1s', parseRate)
+    .option('--rate <count/duration>', 'maximum webhook request rate, such as 100/1s', parseRateLimit)
     .option('--timeout <duration>', 'timeout for each webhook request (default: 15s)', parseDurationMs)
     .choiceOption(
       '--retry <profile>',

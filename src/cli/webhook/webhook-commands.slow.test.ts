@@ -126,7 +126,7 @@ it('explains why a test request failed', async () => {
 it.each([
   ['add x --topic orders', 'missing webhook URL'],
   ['add x http://127.0.0.1:1/', 'missing source topic for the webhook: pass --topic'],
-  ['add x http://127.0.0.1:1/ --topic orders --rate 100', 'expected a request count and a duration'],
+  ['add x http://127.0.0.1:1/ --topic orders --rate 100', 'expected a count and a duration'],
   ['add x --file /nosuch', 'file not found: /nosuch'],
   ['attempts x --since 5', 'invalid --since value'],
   ['replay x --failed', 'no webhook with this name exists'],

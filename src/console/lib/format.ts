@@ -1,9 +1,8 @@
+import { UNIT_MS } from '../../base/units.ts'
+
 const EXACT = new Intl.NumberFormat('en-US', { maximumFractionDigits: 2 })
 const COMPACT = new Intl.NumberFormat('en-US', { notation: 'compact', maximumSignificantDigits: 3 })
 const BYTE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
-const UNIT_MS: Readonly<Record<string, number>> = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1_000, ms: 1 }
-
-export const MIB = 1024 ** 2
 
 /** Adds thousands separators. A decimal string keeps all of its integer digits. */
 export function formatNumber(value: number | bigint | string): string {
@@ -38,22 +37,9 @@ export function formatBytes(bytes: number): string {
 
 /** Rounds a duration to its largest unit, such as "1.5 h". */
 export function formatDuration(durationMs: number): string {
-  const [unit, unitMs] = Object.entries(UNIT_MS).find(([, each]) => durationMs >= each) ?? ['ms', 1]
-  const count = durationMs / unitMs
-  return `${formatNumber(count.toFixed(count < 1 ? 2 : count < 10 ? 1 : 0))} ${unit === 'm' ? 'min' : unit}`
-}
-
-/**
- * Converts a duration such as `1h30m` to milliseconds. Like the CLI, it accepts no fractions or spaces.
- * @throws Error with a message for the user if the text is invalid
- */
-export function parseDuration(text: string): number {
-  if (!/^(?:\d+(?:ms|[smhd]))+$/.test(text))
-    throw new Error(`"${text}" is not a duration. Use a form such as 30s, 5m, 1h30m or 7d.`)
-  return [...text.matchAll(/(\d+)(ms|[smhd])/g)].reduce(
-    (sum, [, count, unit]) => sum + Number(count) * UNIT_MS[unit!]!,
-    0,
-  )
+  const unit = (['d', 'h', 'm', 's'] as const).find((each) => durationMs >= UNIT_MS[each]) ?? 'ms'
+  const count = durationMs / UNIT_MS[unit]
+  return `${Number(count.toFixed(count < 1 ? 2 : count < 10 ? 1 : 0))} ${unit === 'm' ? 'min' : unit}`
 }
 
 /** Replaces control, bidirectional and zero-width characters with their code points. Keeps tabs and newlines. */

@@ -1,5 +1,7 @@
+import { CALENDAR_UNITS } from '../../base/rate/calendar-windows.ts'
 import { AMOUNT_MAX, type LimitDefinition } from '../../base/rate/limit-definition.ts'
 import {
+  duration,
   enumOf,
   exactObject,
   type FieldsOf,
@@ -64,7 +66,7 @@ const RATE_SCHEMA = exactObject('JobRateLimit', {
   description: 'A limit on how many attempts start per window.',
   properties: {
     limit: integer('The number of attempts that can start per window.', { minimum: 1, maximum: AMOUNT_MAX }),
-    window: string('The duration of the window, such as `1s` or `1m`.', { maxLength: 20 }),
+    window: duration('The duration of the window, such as `1s` or `1m`.', CALENDAR_UNITS),
     algorithm: enumOf(
       ['sliding_window', 'fixed_window', 'token_bucket', 'leaky_bucket'],
       'The rate-limiting algorithm. Default: `sliding_window`, which never exceeds the limit in any window.',

@@ -1,7 +1,9 @@
+import { CALENDAR_UNITS } from '../../base/rate/calendar-windows.ts'
 import { ALGORITHMS, type LimitDefinition } from '../../base/rate/limit-definition.ts'
 import {
   arrayOf,
   boolean,
+  duration,
   enumOf,
   exactObject,
   type FieldsOf,
@@ -50,7 +52,10 @@ const RATE = exactObject('WebhookRateLimit', {
     'Limits the rate of requests to the webhook receiver. Waiting for the limit does not count as a delivery attempt.',
   properties: {
     limit: integer('The maximum number of webhook requests per rate limit window.', { minimum: 1 }),
-    window: string("The duration of the webhook's rate limit window, such as `1s` or `1m`."),
+    window: duration(
+      "The duration of the webhook's rate limit window, such as `1s` or `1m`.",
+      CALENDAR_UNITS,
+    ),
     algorithm: enumOf(
       ALGORITHMS.filter((name) => name !== 'concurrency'),
       'The rate-limiting algorithm for webhook requests. Default: `token_bucket`.',

@@ -1,4 +1,5 @@
 import { unsharedCopy } from '../../base/bytes.ts'
+import { expectedDuration } from '../../base/units.ts'
 import type { HttpRoute } from '../../endpoint/http-route.ts'
 import type { JsonSchema } from '../../endpoint/json-schemas.ts'
 import { REQUIREMENT } from '../../endpoint/json-schemas.ts'
@@ -85,6 +86,7 @@ interface ValidationError {
   readonly schemaPath: string
   readonly params: Readonly<Record<string, unknown>>
   readonly message?: string
+  readonly data?: unknown
   /** The schema that the value violates. */
   readonly parentSchema?: JsonSchema
 }
@@ -109,6 +111,10 @@ export function formatValidationError(errors: readonly ValidationError[], locati
     : `${LOCATION_NAMES[location] ?? location}${fieldPath === '' ? '' : ` at ${fieldPath}`}`
   const subject = 'propertyName' in error ? `each key of ${field}` : field
   if (REQUIREMENT in parentSchema) return `${subject} must ${parentSchema[REQUIREMENT]}`
+  if (keyword === 'x-duration') {
+    const { words } = parentSchema[keyword] as { words: readonly string[] }
+    return `${subject} must be ${[...words, expectedDuration(String(error.data))].join(', ')}`
+  }
   if (keyword === 'additionalProperties')
     return `${subject} has an unknown field '${params['additionalProperty']}': ${describeAllowedFields(parentSchema)}`
   if (keyword === 'required') return `${subject} is missing the required field '${params['missingProperty']}'`

@@ -2,6 +2,9 @@ import { Ajv, type ValidateFunction } from 'ajv'
 import type { FastifySchemaCompiler } from 'fastify'
 import { getOrCreate } from '../../base/collections.ts'
 import type { Steps } from '../../base/time-slice.ts'
+import { exactDuration, readDurationMs } from '../../base/units.ts'
+
+type DataContext = Parameters<ValidateFunction>[1]
 
 /** Validators by the JSON text of their schema. Routes share them, and so do the brokers of one process. */
 const validators = new Map<string, ValidateFunction>()
@@ -28,6 +31,21 @@ const ajv = new Ajv({
   validateSchema: false,
   // This pass only removes unused variables from the generated validators, and slows down compilation.
   code: { optimize: false },
+})
+
+// The keyword of the schemas that `duration` returns.
+ajv.addKeyword({
+  keyword: 'x-duration',
+  type: 'string',
+  modifying: true,
+  errors: false,
+  validate({ words }: { words: readonly string[] }, text: string, _schema: unknown, context?: DataContext) {
+    if (/^[1-9]\d{0,8}(ms|[smhd])$/.test(text) || words.includes(text)) return true
+    const ms = readDurationMs(text)
+    if (ms === null || !Number.isInteger(ms)) return false
+    context!.parentData[context!.parentDataProperty] = exactDuration(ms)
+    return true
+  },
 })
 
 /** Returns the validator of a schema, which is compiled on first use. */

@@ -1,7 +1,9 @@
+import { messageOf } from '../../base/errors.ts'
 import { withTimeout } from '../../base/timing.ts'
+import { toBaseUnit } from '../../base/units.ts'
 import { type ApiError, ERROR_CODES } from '../../protocol/error-codes.ts'
 import type { DescribeConfigsResponseResultConfig } from '../../protocol/generated/index.ts'
-import { ignoreClientError, missingEntryError, throwOnError } from '../client-error.ts'
+import { ignoreClientError, KafkaError, missingEntryError, throwOnError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
 
 /** The kinds of resources that have a configuration. */
@@ -99,7 +101,7 @@ export async function differingConfigs(
       .join()
   return names
     .map((name) => ({ name, value: entries.find((entry) => entry.name === name)?.value ?? null }))
-    .filter(({ name, value }) => normalize(value ?? '') !== normalize(wanted[name]!))
+    .filter(({ name, value }) => normalize(value ?? '') !== normalize(configValue(name, wanted[name]!)))
 }
 
 /** Resolves to a warning for each broker whose own override hides one of these cluster-wide configs, or that cannot tell. */
@@ -174,7 +176,7 @@ export async function alterConfigs(
   changes: ConfigChanges,
   options: { validateOnly?: boolean; viaController?: boolean } = {},
 ): Promise<void> {
-  const configs = [...changes].map(([name, change]) => ({ name, ...operationOf(change) }))
+  const configs = [...changes].map(([name, change]) => ({ name, ...operationOf(name, change) }))
   const resources = [{ ...resourceFields(resource), configs }]
   const body = { validateOnly: options.validateOnly === true, resources }
   const result = await cluster.withRetries({}, async () => {
@@ -189,9 +191,21 @@ export async function alterConfigs(
   checkResult(result, resource, 'change')
 }
 
-function operationOf(change: ConfigChange): { value: string | null; configOperation: number } {
+/**
+ * Returns a config value as brokers read it, with a duration such as `7d` or a size such as `1GiB` as a number.
+ * @throws KafkaError INVALID_CONFIG if the duration or size is invalid
+ */
+export function configValue(name: string, text: string): string {
+  try {
+    return toBaseUnit(name, text)
+  } catch (error) {
+    throw new KafkaError(ERROR_CODES.INVALID_CONFIG, `set ${name}`, { brokerMessage: messageOf(error) })
+  }
+}
+
+function operationOf(name: string, change: ConfigChange): { value: string | null; configOperation: number } {
   if (change === null) return { value: null, configOperation: OPERATION_DELETE }
-  if (typeof change === 'string') return { value: change, configOperation: OPERATION_SET }
+  if (typeof change === 'string') return { value: configValue(name, change), configOperation: OPERATION_SET }
   return 'append' in change
     ? { value: change.append, configOperation: OPERATION_APPEND }
     : { value: change.subtract, configOperation: OPERATION_SUBTRACT }

@@ -16,7 +16,7 @@ import type { Cluster } from '../cluster.ts'
 import { resolveOffsetRanges } from '../consume/offset-lookup.ts'
 import { type TopicMetadata, toTopicMetadata } from '../topic-metadata.ts'
 import { partitionKey } from '../topic-partition.ts'
-import { differingConfigs, fetchConfigs } from './config-admin.ts'
+import { configValue, differingConfigs, fetchConfigs } from './config-admin.ts'
 import { sendAtMostOnce } from './send-at-most-once.ts'
 import type { TopicSpecification } from './topic-specification.ts'
 
@@ -70,7 +70,10 @@ export async function createTopic(
         name,
         numPartitions: partitions ?? -1,
         replicationFactor: replicationFactor ?? -1,
-        configs: Object.entries(configs ?? {}).map(([key, value]) => ({ name: key, value })),
+        configs: Object.entries(configs ?? {}).map(([key, value]) => ({
+          name: key,
+          value: configValue(key, value),
+        })),
       },
     ],
   })

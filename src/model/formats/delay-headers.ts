@@ -1,4 +1,4 @@
-import { UNIT_MS } from '../../base/duration.ts'
+import { readDurationMs } from '../../base/units.ts'
 
 /** The header that sets the absolute delivery time of a record in a delay topic. */
 export const DELIVER_AT = 'deliver-at'
@@ -24,9 +24,6 @@ export const DUE_MS_MAX = 253_402_300_799_999
 const EPOCH_SECONDS = /^[1-9]\d{9}$/
 
 const DATE_TIME = /^(\d{4}-\d\d-\d\d)[Tt](\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?([Zz]|[+-]\d\d:\d\d)$/
-const SIMPLE_DURATION = /^(\d{1,12})(ms|s|m|h|d)?$/
-const ISO_DURATION =
-  /^P(?=\d|T\d)(?:(\d{1,9})W)?(?:(\d{1,9})D)?(?:T(?=\d)(?:(\d{1,9})H)?(?:(\d{1,9})M)?(?:(\d{1,9})(?:\.(\d{1,9}))?S)?)?$/
 
 /**
  * The `deliver-at` value that cancels the pending record with the same `schedule-id`. The cancelling record
@@ -54,20 +51,12 @@ export function parseDeliverAtMs(text: string): number | null {
 }
 
 /**
- * Parses a `deliver-after` value to milliseconds: an ISO 8601 duration (`PT30S`), a short form (`30s`, `5m`)
- * or a number of milliseconds. Returns null if the value is invalid.
+ * Parses a `deliver-after` value to milliseconds: a duration or a number of milliseconds. Returns null if the value
+ * is invalid. Fractions round up, because Java's `Duration` prints nanoseconds.
  */
 export function parseDeliverAfterMs(text: string): number | null {
-  const simple = SIMPLE_DURATION.exec(text)
-  if (simple !== null)
-    return nullIfOutOfRange(Number(simple[1]) * UNIT_MS[(simple[2] ?? 'ms') as keyof typeof UNIT_MS])
-  const match = ISO_DURATION.exec(text)
-  if (match === null) return null
-  const [weeks, days, hours, minutes, seconds] = match.slice(1, 6).map((digits) => Number(digits ?? 0))
-  const { w, d, h, m, s } = UNIT_MS
-  return nullIfOutOfRange(
-    weeks! * w + days! * d + hours! * h + minutes! * m + seconds! * s + fractionMs(match[6] ?? ''),
-  )
+  const ms = /^\d{1,12}$/.test(text) ? Number(text) : readDurationMs(text)
+  return ms === null ? null : nullIfOutOfRange(Math.ceil(ms))
 }
 
 function fractionMs(digits: string): number {

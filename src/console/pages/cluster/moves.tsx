@@ -1,6 +1,7 @@
+import { exactSize, parseSize } from '../../../base/units.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
-import { formatBytes, formatCount, MIB } from '../../lib/format.ts'
+import { formatBytes, formatCount } from '../../lib/format.ts'
 import { useAllowed } from '../../lib/permissions.ts'
 import { href } from '../../lib/router.ts'
 import { useGet } from '../../lib/use-query.ts'
@@ -76,28 +77,26 @@ export function Moves({ brokerId }: { readonly brokerId?: number }) {
 }
 
 function Throttle({ rate }: { readonly rate: number }) {
-  const bytesOf = (text: string) => Math.round(Number(text) * MIB)
   return (
     <Action
       label="Set throttle"
       description="A lower rate protects producers and consumers. It also slows a broker that catches up after a restart."
       permission={['alter-configs', 'cluster']}
-      initial={{ text: String(rate / MIB) }}
+      initial={{ text: exactSize(rate) }}
       fields={({ bind }) => (
         <TextField
-          label="MiB/s per broker"
-          type="number"
-          hint="Leave it empty to restore the default."
+          label="Bytes per second per broker"
+          hint="A size such as 40MiB. Leave it empty to restore the default."
           {...bind('text')}
         />
       )}
       command={({ text }) =>
         text
-          ? cliCommand('config set broker all', [`${THROTTLE_CONFIG}=${bytesOf(text)}`])
+          ? cliCommand('config set broker all', [`${THROTTLE_CONFIG}=${parseSize(text)}`])
           : cliCommand('config unset broker all', [THROTTLE_CONFIG])
       }
       submit={({ text }) =>
-        api.PUT('/v1/cluster/throttle', { body: text ? { bytes_per_second: bytesOf(text) } : {} })
+        api.PUT('/v1/cluster/throttle', { body: text ? { bytes_per_second: parseSize(text) } : {} })
       }
       success="Throttle set"
     />

@@ -1,7 +1,8 @@
 import type { ClientQuota } from '../../../../sdk/javascript/src/client.ts'
+import { exactSize, parseSize } from '../../../base/units.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
-import { confirmationOf, formatBytes, formatNumber, MIB } from '../../lib/format.ts'
+import { confirmationOf, formatBytes, formatNumber } from '../../lib/format.ts'
 import { useGet } from '../../lib/use-query.ts'
 import { Action, type Form } from '../../ui/action.tsx'
 import { SelectField, TextField } from '../../ui/fields.tsx'
@@ -16,10 +17,10 @@ type Values = Record<'scope' | keyof Entity | Key, string>
 const TYPES = { user: 'User', client_id: 'Client ID', ip: 'IP address' }
 const SCOPES: Record<string, string> = { ...TYPES, 'user,client_id': 'User and client ID' }
 const QUOTAS: Record<Key, readonly [label: string, unit: string]> = {
-  producer_byte_rate: ['Produce per broker', 'MiB/s'],
-  consumer_byte_rate: ['Consume per broker', 'MiB/s'],
-  cluster_producer_byte_rate: ['Produce cluster-wide', 'MiB/s'],
-  cluster_consumer_byte_rate: ['Consume cluster-wide', 'MiB/s'],
+  producer_byte_rate: ['Produce per broker', 'bytes/s'],
+  consumer_byte_rate: ['Consume per broker', 'bytes/s'],
+  cluster_producer_byte_rate: ['Produce cluster-wide', 'bytes/s'],
+  cluster_consumer_byte_rate: ['Consume cluster-wide', 'bytes/s'],
   request_percentage: ['Request time', '%'],
   controller_mutation_rate: ['Partition changes', 'per second'],
   connection_creation_rate: ['New connections', 'per second'],
@@ -111,7 +112,7 @@ export function SetQuota({
 }) {
   const texts = keysOf(QUOTAS).map((key) => [
     key,
-    values?.[key] ? String(values[key] / (isBytes(key) ? MIB : 1)) : '',
+    values?.[key] ? (isBytes(key) ? exactSize : String)(values[key]) : '',
   ])
   const initial: Values = {
     scope: keysOf(entity).join(),
@@ -124,7 +125,7 @@ export function SetQuota({
   function changeOf(form: Values): Quota {
     const changed = keysIn(form.scope).filter((key) => form[key] !== initial[key])
     if (changed.length === 0) throw new Error('Set or change at least one limit.')
-    const parse = (key: Key) => (isBytes(key) ? Math.round(Number(form[key]) * MIB) : Number(form[key]))
+    const parse = (key: Key) => (isBytes(key) ? parseSize : Number)(form[key])
     return {
       entity: Object.fromEntries(typesIn(form.scope).map((type) => [type, form[type]])),
       values: Object.fromEntries(changed.map((key) => [key, form[key] === '' ? null : parse(key)])),
@@ -146,7 +147,12 @@ export function SetQuota({
 
 function QuotaFields({ values: { scope }, bind, isEdit }: Form<Values> & { readonly isEdit: boolean }) {
   const limits = keysIn(scope).map((key) => (
-    <TextField key={key} label={`${QUOTAS[key][0]} (${QUOTAS[key][1]})`} type="number" {...bind(key)} />
+    <TextField
+      key={key}
+      label={`${QUOTAS[key][0]} (${QUOTAS[key][1]})`}
+      {...(isBytes(key) ? { placeholder: '10MiB' } : { type: 'number' })}
+      {...bind(key)}
+    />
   ))
   return (
     <>

@@ -1,4 +1,5 @@
 import type { Config, ConfigChanges, ConfigsChanged } from '../../../../sdk/javascript/src/client.ts'
+import { toBaseUnit } from '../../../base/units.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import type { Permission } from '../../lib/permissions.ts'
@@ -10,7 +11,7 @@ import { Properties } from '../../ui/layout.tsx'
 import { Requires } from '../../ui/requires.tsx'
 import { Badge, Notice } from '../../ui/status.tsx'
 import { EmptyList, Filter, LoadedTable } from '../../ui/table.tsx'
-import { explainValue, toBaseUnit, unitHint } from './config-units.ts'
+import { explainValue, unitHint } from './config-units.ts'
 
 interface Resource {
   readonly type: 'topic' | 'broker' | 'group'

@@ -1,4 +1,4 @@
-import { formatDuration, parseDuration } from '../../lib/format.ts'
+import { exactDuration, parseDuration } from '../../../base/units.ts'
 import type { Form } from '../../ui/action.tsx'
 import { SelectField, TextField, TimeField } from '../../ui/fields.tsx'
 import { Collapsible } from '../../ui/layout.tsx'
@@ -62,17 +62,7 @@ export const NUMBER: Codec = {
   },
 }
 
-export const DURATION: Codec = {
-  format(durationMs: number) {
-    const rounded = formatDuration(durationMs).replace(/[ ,]|in$/g, '')
-    return !rounded.includes('.') && parseDuration(rounded) === durationMs
-      ? rounded
-      : durationMs % 1000 === 0
-        ? `${durationMs / 1000}s`
-        : `${durationMs}ms`
-  },
-  parse: parseDuration,
-}
+export const DURATION: Codec = { format: exactDuration, parse: parseDuration }
 
 /** Returns the codec of a list whose elements are separated by commas or line breaks. */
 export function listOf(item: Codec, separator: ', ' | '\n' = ', '): Codec {

@@ -1,3 +1,4 @@
+import { toBaseUnit } from '../../../base/units.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { confirmationOf, formatCount } from '../../lib/format.ts'
@@ -7,7 +8,6 @@ import { Action, type Form } from '../../ui/action.tsx'
 import { SelectField, TextField, TimeField } from '../../ui/fields.tsx'
 import { Collapsible } from '../../ui/layout.tsx'
 import { Loaded, Notice } from '../../ui/status.tsx'
-import { toBaseUnit } from '../configs/config-units.ts'
 import { reloadRecords } from '../records/use-record-search.ts'
 
 const NEW_TOPIC = { name: '', partitions: '', replicas: '', retention: '', cleanup: '', configs: '' }

@@ -1,6 +1,6 @@
+import { parseDuration } from '../../../base/units.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
-import { parseDuration } from '../../lib/format.ts'
 import { href, navigate } from '../../lib/router.ts'
 import { useGet } from '../../lib/use-query.ts'
 import { Action } from '../../ui/action.tsx'

@@ -1,8 +1,8 @@
-import { DURATION_PATTERN, DURATION_REQUIREMENT } from '../../../base/rate/limit-definition.ts'
 import {
   arrayOf,
   boolean,
   documentedAs,
+  duration,
   enumOf,
   eventStream,
   exactObject,
@@ -123,10 +123,7 @@ export const GET_COUNTER_QUERY = {
     'For a counter that counts the records of a topic (`counter.enable=true`), `exact` waits up to 5 seconds until all current records are counted. `latest` does not wait.',
     { default: 'latest' },
   ),
-  window: string(
-    'Also return the amount added to the counter in this recent time window, such as `5m`.',
-    withRequirement({ pattern: DURATION_PATTERN.source }, DURATION_REQUIREMENT),
-  ),
+  window: duration('Also return the amount added to the counter in this recent time window, such as `5m`.'),
 } as const
 
 /** The response fields that report how far a counter's source topic has been counted. */

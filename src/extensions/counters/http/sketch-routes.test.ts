@@ -65,7 +65,7 @@ describe('distinct count HTTP API', () => {
   })
 
   it.each([
-    ['GET', 'a/uniques?window=5', undefined, 'window must be a duration such as 500ms, 10s'],
+    ['GET', 'a/uniques?window=5', undefined, 'or 1h30m; 5 could mean 5s or 5ms'],
     ['POST', 'a/top', ['a', { item: 'b', by: 0 }], 'at 1/by must be >= 1'],
     ['POST', 'a/top', [{ item: 'b', times: 2 }], "unknown field 'times'"],
     ['POST', 'a/top', [null], 'at 0 must be a string of 1 to 200'],

@@ -8,6 +8,7 @@ import { failWith } from '../../../endpoint/http-problem.ts'
 import { jsonResponse } from '../../../endpoint/http-route.ts'
 import {
   arrayOf,
+  duration,
   exactObject,
   integer,
   type JsonOf,
@@ -26,7 +27,7 @@ import type { LimiterReply } from '../state/limiter-machine.ts'
 import type { OverrideCommand } from '../state/override-commands.ts'
 import { type DomainRequest, isPartitionedByKey, type Port, readAllPartitions } from './domain-requests.ts'
 import { failOnError, limiterProblem, limitNotFound, unwrap } from './problems.ts'
-import { LIMIT_DOMAIN_QUERY, LIMIT_DURATION_SCHEMA, LIMIT_NAME_PARAMETER } from './schemas.ts'
+import { LIMIT_DOMAIN_QUERY, LIMIT_NAME_PARAMETER } from './schemas.ts'
 
 const KEY = string('The key whose rate limit is overridden, such as a customer ID.', {
   maxLength: LIMIT_KEY_LENGTH_MAX,
@@ -44,10 +45,7 @@ const DEFINITION_SCHEMA = exactObject('LimitOverrideDefinition', {
   description: 'A higher or lower rate limit for one key.',
   properties: {
     ...SIZE_PROPERTIES,
-    expires_in: {
-      ...LIMIT_DURATION_SCHEMA,
-      description: 'The duration after which the override is deleted, such as `7d`. Default: never.',
-    },
+    expires_in: duration('The duration after which the override is deleted, such as `7d`. Default: never.'),
   },
   required: ['limit'],
 })

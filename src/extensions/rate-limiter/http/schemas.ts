@@ -1,13 +1,9 @@
-import {
-  ALGORITHMS,
-  AMOUNT_MAX,
-  DURATION_PATTERN,
-  DURATION_REQUIREMENT,
-  LIMIT_FIELDS,
-} from '../../../base/rate/limit-definition.ts'
+import { CALENDAR_UNITS } from '../../../base/rate/calendar-windows.ts'
+import { ALGORITHMS, AMOUNT_MAX } from '../../../base/rate/limit-definition.ts'
 import {
   arrayOf,
   boolean,
+  duration,
   enumOf,
   eventStream,
   exactObject,
@@ -43,11 +39,6 @@ const IDENTIFIER = withRequirement(
   LIMIT_NAME_REQUIREMENT,
 )
 const TEXT = { type: 'string', maxLength: LIMIT_KEY_LENGTH_MAX } as const
-/** The schema of a duration such as `10s`. */
-export const LIMIT_DURATION_SCHEMA = withRequirement(
-  { type: 'string', pattern: DURATION_PATTERN.source },
-  DURATION_REQUIREMENT,
-)
 
 /** Returns the schema of an object with user-defined keys whose values match `values`. */
 function mapSchema<const Values>(values: Values, description: string) {
@@ -105,12 +96,9 @@ const RULE_PROPERTIES = {
     'The units (such as requests) that the rate limit allows per window or, with the `concurrency` algorithm, at the same time. From 1 to 1,000,000,000, except in a limit that was imported from Envoy.',
     { minimum: 0, maximum: REQUESTS_PER_UNIT_MAX },
   ),
-  window: string(
+  window: duration(
     'The rate limit window: a duration such as `10s` or `1m`. The `fixed_window` algorithm also accepts a calendar `day`, `week`, `month` or `year`.',
-    withRequirement(
-      { pattern: `${DURATION_PATTERN.source}|^(day|week|month|year)$` },
-      LIMIT_FIELDS.window.requirement,
-    ),
+    CALENDAR_UNITS,
   ),
   zone: string("The IANA time zone of a rate limit's calendar window, such as `day`. Default: `UTC`."),
   burst: integer(
@@ -125,11 +113,9 @@ const RULE_PROPERTIES = {
     ['interpolate', 'conservative'],
     'How a sliding-window rate limit counts its oldest sub-window: proportionally (`interpolate`) or in full (`conservative`). Default: `interpolate`.',
   ),
-  lease: {
-    ...LIMIT_DURATION_SCHEMA,
-    description:
-      'For a rate limit with the `concurrency` algorithm: the duration after which an unreleased slot is freed.',
-  },
+  lease: duration(
+    'For a rate limit with the `concurrency` algorithm: the duration after which an unreleased slot is freed.',
+  ),
   match: {
     ...mapSchema(
       TEXT,
@@ -160,11 +146,9 @@ const RULE_PROPERTIES = {
     LIMIT_MODES,
     "The rate limit's consistency mode in a cluster. `strict` sends every check to the leader; `leased` and `eventual` let other brokers decide locally. Default: `strict`.",
   ),
-  sync: {
-    ...LIMIT_DURATION_SCHEMA,
-    description:
-      'How often brokers report rate limit usage to the leader in `leased` or `eventual` mode. Default: `100ms`, or a tenth of the refill time if that is shorter.',
-  },
+  sync: duration(
+    'How often brokers report rate limit usage to the leader in `leased` or `eventual` mode. Default: `100ms`, or a tenth of the refill time if that is shorter.',
+  ),
   envoy: IMPORTED_DESCRIPTOR_SCHEMA,
   keys: integer(
     'The maximum number of keys, such as user IDs, whose usage the rate limit tracks. Default: 100,000.',
@@ -285,11 +269,9 @@ const CHECK = exactObject('Check', {
       LIMIT_ACTIONS,
       'The operation to perform on the rate limit key. `block` requires a duration in `for`, and `release` requires the `lease` of a concurrency slot. Default: `check`.',
     ),
-    for: {
-      ...LIMIT_DURATION_SCHEMA,
-      description:
-        'How long the `block` action makes the rate limit reject every check for the key, such as `10m`.',
-    },
+    for: duration(
+      'How long the `block` action makes the rate limit reject every check for the key, such as `10m`.',
+    ),
     lease: string(
       'The lease on the concurrency slot to release, as returned by an earlier rate limit check.',
     ),

@@ -1,5 +1,5 @@
-import { sumDurationMs } from '../../../base/duration.ts'
 import type { TimeZone } from '../../../base/time-zone.ts'
+import { readDurationMs } from '../../../base/units.ts'
 import { DIALECTS, type DialectName } from './dialect.ts'
 import { type CronToken, splitToken } from './field-parser.ts'
 import { nextRun, runTimes } from './next-run.ts'
@@ -228,13 +228,9 @@ function parseEvery({ text, position }: CronToken): Timetable | ScheduleError {
   return { kind: 'every', everyMs, phaseMs }
 }
 
-/**
- * Parses a Go-style duration, extended with `d` for days, to whole milliseconds. Returns null if it is
- * invalid.
- */
 function parseDurationMs(text: string): number | null {
-  if (!/^(?:\d{1,12}(?:\.\d{1,9})?(?:ms|[smhd]))+$/.test(text)) return null
-  return Math.round(sumDurationMs(text))
+  const ms = readDurationMs(text)
+  return ms && Math.round(ms)
 }
 
 /** Parses the argument of `@at`: an RFC 3339 timestamp, which must include a UTC offset. */

@@ -1,18 +1,17 @@
-import { DURATION_PATTERN, parseLimitDurationMs } from '../../../../base/rate/limit-definition.ts'
+import { parseLimitDurationMs } from '../../../../base/rate/limit-definition.ts'
 import { isTimeZone } from '../../../../base/time-zone.ts'
 import {
   boolean,
+  duration,
   type JsonOf,
   ownershipProperties,
   string,
-  withRequirement,
 } from '../../../../endpoint/json-schemas.ts'
 import type { Owner } from '../../../../model/security/owner.ts'
 import type { Permission } from '../../../../model/security/permissions.ts'
 import type { DenialOf } from '../../../../state-machine/service/service-access.ts'
 
-const DURATION_REQUIREMENT = 'be a duration such as 10s, 5m, 1h or 30d, up to 366d'
-const DURATION = withRequirement({ pattern: DURATION_PATTERN.source }, DURATION_REQUIREMENT)
+const DURATION_REQUIREMENT = 'be a duration such as 10s, 5m, 1h or 30d, in whole seconds and up to 366d'
 
 export const NAMESPACE_SETTINGS_SCHEMA = {
   type: 'object',
@@ -21,7 +20,7 @@ export const NAMESPACE_SETTINGS_SCHEMA = {
       'If true, totals for recent time windows, such as the last 5 minutes, are tracked for every counter in the namespace, starting with its first increment.',
     ),
     zone: string('The IANA time zone for day boundaries in the time windows of counters. Default: UTC.'),
-    ttl: string('Counters that have not changed for this duration, such as `30d`, are deleted.', DURATION),
+    ttl: duration('Counters that have not changed for this duration, such as `30d`, are deleted.'),
     ...ownershipProperties('expiry'),
   },
   title: 'CounterSettings',
