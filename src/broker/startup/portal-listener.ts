@@ -56,8 +56,10 @@ export async function openPortalListener(
   routes.add(
     ...portalPageRoutes({ branding, frameOrigins: options.get('webhook.portal.frame.origins') ?? [] }),
   )
-  // With these headers, a tenant could probe locks and fill the store of idempotency keys.
-  routes.add(...(portal?.routes ?? []).map((route) => ({ ...route, isIdempotent: false })))
+  // With fencing headers, a tenant could probe locks.
+  routes.add(
+    ...(portal?.routes ?? []).map((route) => ({ ...route, isIdempotent: true, rejectsFencing: true })),
+  )
   const listener = await HttpListener.open({
     ...address,
     isPortal: true,

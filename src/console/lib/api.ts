@@ -60,6 +60,9 @@ export function isTemporary(error: unknown): boolean {
 
 /** Returns the text to show for a failed request or an invalid input. */
 export function errorMessage(error: unknown): string {
-  if (error instanceof HttpProblemError) return error.detail ? error.message : error.title
+  if (error instanceof HttpProblemError && !error.detail) return error.title
+  // The title of these statuses only repeats the HTTP term.
+  if (error instanceof HttpProblemError && [400, 409].includes(error.status))
+    return error.detail.replace(/^[a-z]+ /, (word) => word[0]!.toUpperCase() + word.slice(1))
   return error instanceof Error ? error.message : String(error)
 }

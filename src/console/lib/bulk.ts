@@ -1,10 +1,4 @@
-import { errorMessage, hasStatus } from './api.ts'
-
-/**
- * The HTTP error statuses that the broker stores under the request's idempotency key. A retry after one of
- * them needs a new key.
- */
-const REJECTIONS = [400, 404, 409, 412, 422]
+import { errorMessage, isTemporary } from './api.ts'
 
 export type IdempotencyHeader = { readonly 'Idempotency-Key': string }
 
@@ -23,17 +17,22 @@ export type SendEach = <Item, Result>(
  * so calling it again retries only the failed items.
  */
 export function createSendEach(): SendEach {
-  const keys = new Map<number, string>()
+  const headers = new Map<number, IdempotencyHeader>()
+  /** The items whose request may have been applied although it failed. */
+  const uncertain = new Set<number>()
   const results = new Map<number, unknown>()
   return async (items, send, nameOf = String) => {
     let failure: string | undefined
     for (const [index, item] of items.entries()) {
       if (results.has(index)) continue
-      if (!keys.has(index)) keys.set(index, crypto.getRandomValues(new Uint32Array(4)).join('-'))
+      if (!headers.has(index))
+        headers.set(index, { 'Idempotency-Key': crypto.getRandomValues(new Uint32Array(4)).join('-') })
       try {
-        results.set(index, await send(item, { 'Idempotency-Key': keys.get(index)! }))
+        results.set(index, await send(item, headers.get(index)!))
       } catch (error) {
-        if (REJECTIONS.some((status) => hasStatus(error, status))) keys.delete(index)
+        if (isTemporary(error)) uncertain.add(index)
+        // The broker stores a rejection under the key, so another attempt needs a new one.
+        if (!uncertain.has(index)) headers.delete(index)
         if (items.length === 1) throw error
         failure ??= `The first failure was for ${nameOf(item)}: ${errorMessage(error)}`
       }
@@ -41,4 +40,15 @@ export function createSendEach(): SendEach {
     if (failure !== undefined) throw new Error(`${results.size} of ${items.length} succeeded. ${failure}`)
     return items.map((_, index) => results.get(index) as never)
   }
+}
+
+const firstResults = new WeakMap<IdempotencyHeader, unknown>()
+
+/**
+ * Calls `load` for the first attempt at a change, and returns the same result to its retries. A relative change
+ * can thus resolve its target once. Call it at most once per attempt.
+ */
+export async function once<Result>(header: IdempotencyHeader, load: () => Promise<Result>): Promise<Result> {
+  if (!firstResults.has(header)) firstResults.set(header, await load())
+  return firstResults.get(header) as Result
 }

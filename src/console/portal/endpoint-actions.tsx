@@ -1,12 +1,14 @@
 import type { WebhookTestResult } from '../../../sdk/javascript/src/generated/paths.ts'
+import type { IdempotencyHeader } from '../lib/bulk.ts'
 import { formatCount } from '../lib/format.ts'
+import { NAME_LIST } from '../lib/name-list.ts'
 import { navigate } from '../lib/router.ts'
 import { Action, type Form } from '../ui/action.tsx'
 import { CheckField, SelectField, TextField, TimeField } from '../ui/fields.tsx'
 import { Notice } from '../ui/status.tsx'
 import { Code } from '../ui/values.tsx'
 import { TestResult } from '../webhooks/test-result.tsx'
-import { call, type Endpoint, type Link } from './portal-api.ts'
+import { call, type Endpoint, type Link, slotOf } from './portal-api.ts'
 
 const GRACE_PERIODS = { '86400000': 'In 24 hours', '3600000': 'In 1 hour', '0': 'Now (it has leaked)' }
 
@@ -17,7 +19,7 @@ interface EndpointValues {
   readonly scope: 'all' | 'some'
   /** The chosen event types, if the application lists its types. */
   readonly checked: readonly string[]
-  /** The comma-separated event types otherwise. */
+  /** The text of the event types otherwise. */
   readonly typed: string
 }
 
@@ -34,10 +36,13 @@ export function SaveEndpoint({ link, saved, isFull }: SaveProps) {
   const choices = link.event_types.length === 0 ? null : [...new Set([...link.event_types, ...types])]
   const losesCredentials = (typedUrl: string) =>
     saved?.has_credentials === true && originOf(typedUrl) !== originOf(saved.url)
-  function submit({ url, removesCredentials, description, scope, checked, typed }: EndpointValues) {
+  async function submit(
+    { url, removesCredentials, description, scope, checked, typed }: EndpointValues,
+    attempt: IdempotencyHeader,
+  ) {
     if (losesCredentials(url) && !removesCredentials)
       throw new Error('Confirm the removal of the custom headers, or keep the scheme, host and port.')
-    const chosen = choices ? checked : typed.split(',').flatMap((type) => type.trim() || [])
+    const chosen = choices || typed === NAME_LIST.format(types) ? checked : NAME_LIST.parse(typed)
     if (scope === 'some' && chosen.length === 0) throw new Error('Choose at least one event type.')
     const body = {
       url: url.trim(),
@@ -45,7 +50,11 @@ export function SaveEndpoint({ link, saved, isFull }: SaveProps) {
       event_types: scope === 'all' ? [] : chosen,
       remove_credentials: removesCredentials,
     }
-    return call<Endpoint>(saved ? 'PUT' : 'POST', saved ? ['endpoints', saved.id] : ['endpoints'], { body })
+    const header = { ...(await slotOf(attempt)), 'If-Match': saved?.version }
+    return call<Endpoint>(saved ? 'PUT' : 'POST', saved ? ['endpoints', saved.id] : ['endpoints'], {
+      body,
+      header,
+    })
   }
   return (
     <Action<EndpointValues, { data: Endpoint }>
@@ -60,7 +69,7 @@ export function SaveEndpoint({ link, saved, isFull }: SaveProps) {
         description,
         scope: types.length === 0 ? 'all' : 'some',
         checked: types,
-        typed: types.join(', '),
+        typed: NAME_LIST.format(types),
       }}
       fields={(form) => (
         <>
@@ -113,7 +122,7 @@ function EventTypes({
     return (
       <TextField
         label="Event types"
-        hint="Separate types with commas. A final * matches any ending, as in invoice.*"
+        hint="Separate types with commas or spaces, and put a type that has spaces in quotes. A final * matches any ending, as in invoice.*"
         {...form.bind('typed')}
       />
     )
@@ -149,7 +158,7 @@ export function PauseOrResume({ endpoint: { id, reason } }: { readonly endpoint:
 }
 
 /** The button that deletes an endpoint and returns to the list. */
-export function DeleteEndpoint({ endpoint: { id, url } }: { readonly endpoint: Endpoint }) {
+export function DeleteEndpoint({ endpoint: { id, url, version } }: { readonly endpoint: Endpoint }) {
   return (
     <Action
       label="Delete"
@@ -157,7 +166,7 @@ export function DeleteEndpoint({ endpoint: { id, url } }: { readonly endpoint: E
       description={`No more events are sent to ${url}, including those that wait for a retry. You cannot undo this.`}
       variant="danger"
       permission={null}
-      submit={() => call('DELETE', ['endpoints', id])}
+      submit={() => call('DELETE', ['endpoints', id], { header: { 'If-Match': version } })}
       success="Endpoint deleted"
       onDone={() => navigate([])}
     />
@@ -176,8 +185,11 @@ export function RotateSecret({ id }: { readonly id: string }) {
       fields={({ bind }) => (
         <SelectField<string> label="The old secret expires" options={GRACE_PERIODS} {...bind('grace')} />
       )}
-      submit={({ grace }) =>
-        call<{ secret: string }>('POST', ['endpoints', id, 'rotate'], { body: { grace_ms: Number(grace) } })
+      submit={async ({ grace }, header) =>
+        call<{ secret: string }>('POST', ['endpoints', id, 'rotate'], {
+          body: { grace_ms: Number(grace) },
+          header: await slotOf(header),
+        })
       }
       success="Secret rotated"
       result={({ data }) => (
@@ -228,7 +240,7 @@ export function ReplayFailures({ id }: { readonly id: string }) {
       fields={({ bind }) => (
         <TimeField label="Since" hint="Leave this empty to replay all failures." {...bind('since')} />
       )}
-      submit={({ since }) => replay(id, { status: 'failed', ...(since && { since }) })}
+      submit={({ since }, header) => replay(id, { status: 'failed', ...(since && { since }) }, header)}
       success="Replay requested"
       result={(count) =>
         count === 0 ? (
@@ -252,8 +264,8 @@ export function Resend({ id, message }: { readonly id: string; readonly message:
       label="Resend"
       description={`Sends the event again with the message ID ${message}.`}
       permission={null}
-      submit={async () => {
-        if ((await replay(id, { messages: [message] })) === 0)
+      submit={async (_, header) => {
+        if ((await replay(id, { messages: [message] }, header)) === 0)
           throw new Error('No longer stored: the event was deleted, so it cannot be sent again.')
       }}
       success="Message queued"
@@ -261,6 +273,7 @@ export function Resend({ id, message }: { readonly id: string; readonly message:
   )
 }
 
-async function replay(id: string, body: object): Promise<number> {
-  return (await call<{ offsets: number }>('POST', ['endpoints', id, 'replay'], { body })).data.offsets
+async function replay(id: string, body: object, attempt: IdempotencyHeader): Promise<number> {
+  const header = await slotOf(attempt)
+  return (await call<{ offsets: number }>('POST', ['endpoints', id, 'replay'], { body, header })).data.offsets
 }

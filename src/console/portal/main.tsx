@@ -2,7 +2,7 @@ import { Webhook } from 'lucide'
 import { renderApp } from '../lib/render-app.ts'
 import { href, route } from '../lib/router.ts'
 import { Icon } from '../ui/icon.tsx'
-import { Page } from '../ui/layout.tsx'
+import { Main, Page } from '../ui/layout.tsx'
 import { Overlays } from '../ui/overlays.tsx'
 import { Loaded, Notice } from '../ui/status.tsx'
 import { Time } from '../ui/values.tsx'
@@ -41,7 +41,7 @@ function Portal() {
           </a>
         )}
       </header>
-      <main class="stack">
+      <Main>
         {hasAccess ? (
           <>
             <Loaded query={query}>
@@ -65,7 +65,7 @@ function Portal() {
             </Notice>
           </Page>
         )}
-      </main>
+      </Main>
     </div>
   )
 }

@@ -1,5 +1,6 @@
 import { signal } from '@preact/signals'
 import { createClient, HttpProblemError } from '../../../sdk/javascript/src/client.ts'
+import { type IdempotencyHeader, once } from '../lib/bulk.ts'
 import { type Query, useQuery } from '../lib/use-query.ts'
 import type { Missed } from '../webhooks/missed-notice.tsx'
 import { TOKEN } from './link.ts'
@@ -11,11 +12,15 @@ export interface Link {
   /** The event types that the application offers. If empty, the customer can enter any. */
   readonly event_types: readonly string[]
   readonly endpoints_max: number
+  /** The server's time, which orders the changes of all browsers. */
+  readonly now_ms: number
 }
 
 /** A tenant's webhook, as the portal's API returns it. */
 export interface Endpoint {
   readonly id: string
+  /** The ETag. */
+  readonly version: string
   readonly url: string
   /** Whether the application has set custom headers or TLS settings, which a URL with another origin removes. */
   readonly has_credentials: boolean
@@ -39,6 +44,7 @@ type Method = 'GET' | 'POST' | 'PUT' | 'DELETE'
 
 interface CallOptions {
   readonly query?: object
+  readonly header?: object
   readonly body?: object
   readonly signal?: AbortSignal
 }
@@ -53,12 +59,12 @@ const client = createClient(new URL('api', location.href).href, {
 export async function call<Data>(
   method: Method,
   segments: readonly string[],
-  { query, ...init }: CallOptions = {},
+  { query, header, ...init }: CallOptions = {},
 ): Promise<{ data: Data }> {
   try {
     return await client[method](`/${segments.map(encodeURIComponent).join('/')}`, {
       ...init,
-      params: { query },
+      params: { query, header },
     })
   } catch (cause) {
     if (!(cause instanceof HttpProblemError))
@@ -67,6 +73,12 @@ export async function call<Data>(
     if (cause.status < 500) throw cause
     throw new Error('The service is temporarily unavailable. Try again in a moment.', { cause })
   }
+}
+
+/** Returns the header that makes a retry safe. The server keeps only the response to a tenant's latest change. */
+export async function slotOf(header: IdempotencyHeader): Promise<IdempotencyHeader> {
+  const { data } = await once(header, () => call<Link>('GET', ['link']))
+  return { 'Idempotency-Key': `millrace-slot:portal:${data.now_ms}` }
 }
 
 /** A `useQuery` for one GET request to the portal's API. With null `segments`, it loads nothing. */

@@ -1,5 +1,5 @@
 import { Menu, Waves } from 'lucide'
-import { useContext, useErrorBoundary, useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { useContext, useErrorBoundary, useState } from 'preact/hooks'
 import { errorMessage, isOffline } from '../lib/api.ts'
 import { useAllowed, useMissingPermission } from '../lib/permissions.ts'
 import { href, route } from '../lib/router.ts'
@@ -9,7 +9,7 @@ import { UnusedFeatures, useUnusedFeatures } from '../lib/usage.ts'
 import { useGet } from '../lib/use-query.ts'
 import { Segmented } from '../ui/fields.tsx'
 import { Icon } from '../ui/icon.tsx'
-import { Page } from '../ui/layout.tsx'
+import { Main, Page } from '../ui/layout.tsx'
 import { Overlays } from '../ui/overlays.tsx'
 import { Loaded, Notice } from '../ui/status.tsx'
 import { Time } from '../ui/values.tsx'
@@ -20,17 +20,11 @@ import { Account } from './session-gate.tsx'
 /** The whole console: the navigation and the page that the URL selects. */
 export function App() {
   const path = href(route.value.segments)
-  const main = useRef<HTMLElement>(null)
-  // As after a full page load, keyboard users continue at the top of the new page.
-  useLayoutEffect(() => {
-    main.current?.focus({ preventScroll: true })
-    scrollTo(0, 0)
-  }, [path])
   return (
     <UnusedFeatures.Provider value={useUnusedFeatures()}>
       <div class="app">
         <Sidebar />
-        <main ref={main} class="stack" tabIndex={-1}>
+        <Main>
           {isOffline.value && (
             <Notice tone="bad" title="Cannot reach the broker">
               The data on this page may be out of date. The console reconnects automatically.
@@ -39,7 +33,7 @@ export function App() {
           <FenceBanner />
           <CurrentPage key={path} />
           <Overlays />
-        </main>
+        </Main>
       </div>
     </UnusedFeatures.Provider>
   )

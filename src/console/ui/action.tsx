@@ -1,5 +1,5 @@
 import type { ComponentChildren, RenderableProps } from 'preact'
-import { useMemo, useRef, useState } from 'preact/hooks'
+import { useRef, useState } from 'preact/hooks'
 import { errorMessage } from '../lib/api.ts'
 import { createSendEach, type IdempotencyHeader, type SendEach } from '../lib/bulk.ts'
 import { revealControls } from '../lib/format.ts'
@@ -45,7 +45,7 @@ interface ActionProps<Values, Result> {
   readonly command?: (values: Values) => string
   /**
    * Sends the request when the user submits the dialog, which shows any error. Send `header`, the
-   * Idempotency-Key, if the route accepts it.
+   * Idempotency-Key, if the route accepts it. Otherwise a repeated request must be harmless: see `once`.
    */
   readonly submit: (values: Values, header: IdempotencyHeader, sendEach: SendEach) => Promise<Result>
   /** The confirmation, such as "Topic created". */
@@ -84,8 +84,10 @@ function ActionForm<Values extends object, Result>(props: ActionProps<Values, Re
   const [typed, setTyped] = useState('')
   const [state, setState] = useState<{ isPending?: true; error?: string }>({})
   const form = useRef<HTMLFormElement>(null)
-  // A retry with the same values must not apply the change twice.
-  const [sendWhole, sendEach] = useMemo(() => [createSendEach(), createSendEach()] as const, [values])
+  // A retry with the same values must not apply the change twice, even if they were edited in between.
+  const senders = useRef(new Map<string, readonly [whole: SendEach, each: SendEach]>())
+  // Unlike the state, this changes before the next render.
+  const isSending = useRef(false)
   const set = (changes: object) => {
     setValues((last) => ({ ...last, ...changes }))
     setState(({ error: _, ...rest }) => rest)
@@ -104,7 +106,13 @@ function ActionForm<Values extends object, Result>(props: ActionProps<Values, Re
 
   async function submit(event: Event): Promise<void> {
     event.preventDefault()
-    if (state.isPending) return
+    if (isSending.current) return
+    isSending.current = true
+    const id = JSON.stringify(values, (_, value) =>
+      value instanceof File ? [value.name, value.size, value.lastModified] : value,
+    )
+    if (!senders.current.has(id)) senders.current.set(id, [createSendEach(), createSendEach()])
+    const [sendWhole, sendEach] = senders.current.get(id)!
     setState({ isPending: true })
     const { user } = identity.value
     try {
@@ -120,6 +128,7 @@ function ActionForm<Values extends object, Result>(props: ActionProps<Values, Re
     } catch (error) {
       if (form.current?.isConnected) setState({ error: reportFormError(error, form.current) })
       else showToast(errorMessage(error))
+      isSending.current = false
     }
     refreshQueries()
   }

@@ -1,5 +1,5 @@
 import type { ComponentChildren, RenderableProps } from 'preact'
-import { useEffect } from 'preact/hooks'
+import { useEffect, useLayoutEffect, useRef } from 'preact/hooks'
 import { revealControls } from '../lib/format.ts'
 import { href, parameter, route } from '../lib/router.ts'
 import type { Tone } from './status.tsx'
@@ -19,6 +19,21 @@ interface PageProps extends CardProps {
   readonly parents?: readonly (readonly [label: string, url: string])[]
   /** Badges next to the title. */
   readonly status?: ComponentChildren
+}
+
+/** The main area. As after a full page load, keyboard users continue at the top of each new page. */
+export function Main({ children }: RenderableProps<object>) {
+  const main = useRef<HTMLElement>(null)
+  useLayoutEffect(() => {
+    // An embedded portal must not take the focus from the page around it.
+    if (top === self || document.hasFocus()) main.current?.focus({ preventScroll: true })
+    scrollTo(0, 0)
+  }, [href(route.value.segments)])
+  return (
+    <main ref={main} class="stack" tabIndex={-1}>
+      {children}
+    </main>
+  )
 }
 
 /** The heading and content of a page. Also sets the title of the browser tab. */

@@ -226,7 +226,8 @@ function Request({ request }: AttemptRequest) {
       <Code label="request headers" text={headers.join('\n')} />
       <Code label="request body" text={request.body} isJson />
       <p class="muted small">
-        Signatures and credentials are hidden.{' '}
+        This request is rebuilt with the current settings. If they were edited after the attempt, the request
+        that was sent may differ. Signatures and credentials are hidden.{' '}
         {request.is_truncated && 'Only the start of the body is shown.'}
       </p>
     </>

@@ -84,6 +84,11 @@ const createUser = defineRoute('POST', '/v1/users', {
     denyApiKey(request)
     if (RESERVED_NAMES.includes(name))
       return gatewayProblemResponse('bad-request', `the user name '${name}' is reserved: choose another name`)
+    if (name.includes(':'))
+      return gatewayProblemResponse(
+        'bad-request',
+        `the user name '${name}' has a colon, so the user could not sign in with HTTP Basic or to the console: choose another name`,
+      )
     if ((await findUserMechanisms(cluster, name)).length > 0)
       return gatewayProblemResponse(
         'already-exists',

@@ -48,6 +48,10 @@ it('serves the page and its API, and nothing of the HTTP listener', async () => 
   const body = { url: 'http://127.0.0.1:1/' }
   const fenced = { method: 'POST', headers: { 'fence-lock': 'deploy', 'fence-token': '1' } }
   expect((await send('/api/endpoints', token, fenced, body)).status).toBe(400)
+  for (const key of ['any', 'millrace-slot:other:1', 'millrace-slot:portal:999999999999999']) {
+    const keyed = { method: 'POST', headers: { 'idempotency-key': key } }
+    expect((await send('/api/endpoints', token, keyed, body)).text).toContain('the Idempotency-Key must be')
+  }
   expect((await send('/api/endpoints', token, { method: 'POST' }, { url: `${fixture.url}/` })).text).toMatch(
     /blocked|not allowed|public/,
   )

@@ -137,6 +137,29 @@ export class ConsolePage {
     return this.submit()
   }
 
+  /** Submits the open dialog, and resolves to the error that it shows. */
+  async submitForError(): Promise<string> {
+    await this.dialog.locator('[type=submit]').click()
+    return this.dialog.locator('.dialog-footer [role=alert]').innerText()
+  }
+
+  /** Submits the open dialog, and drops the response to the change whose URL ends with `suffix`. */
+  async loseResponse(suffix: string): Promise<void> {
+    this.allowFailures('network')
+    await this.page.route(
+      ({ pathname }) => pathname.endsWith(suffix),
+      async (route) => {
+        const request = route.request()
+        if (request.method() === 'GET' || request.postData()?.includes('"dry_run":true'))
+          return route.continue()
+        expect((await route.fetch()).ok()).toBe(true)
+        await route.abort()
+      },
+    )
+    expect(await this.submitForError()).toContain('not responding')
+    await this.page.unrouteAll()
+  }
+
   /** Selects all rows of the table. Resolves to the bar with the bulk actions. */
   async selectAll(): Promise<Locator> {
     await this.fill({ 'Select all': true }, this.page)

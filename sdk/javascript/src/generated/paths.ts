@@ -9275,7 +9275,7 @@ export interface Paths {
       parameters: { query?: {
         /** Return only webhook delivery attempts in this state, or only other webhook events of this type, such as `disabled`. */
         "state"?: "delivered" | "failed" | "throttled" | "gone" | "dead" | "missed" | "breaker" | "disabled"
-        /** Return only webhook delivery attempts for this message ID, which is the `id` of an event. The search is complete only when `next` is null. */
+        /** Return only webhook delivery attempts for this message ID, which is the `id` of an event. An ellipsis (`…`) stands for any middle part. The search is complete only when `next` is null. */
         "message"?: string
         /** Return only webhook delivery attempts at or after this RFC 3339 timestamp. */
         "since"?: string
@@ -9328,7 +9328,7 @@ export interface Paths {
       parameters: { query?: {
         /** Return only webhook delivery attempts in this state, or only other webhook events of this type, such as `disabled`. */
         "state"?: "delivered" | "failed" | "throttled" | "gone" | "dead" | "missed" | "breaker" | "disabled"
-        /** Return only webhook delivery attempts for this message ID, which is the `id` of an event. The search is complete only when `next` is null. */
+        /** Return only webhook delivery attempts for this message ID, which is the `id` of an event. An ellipsis (`…`) stands for any middle part. The search is complete only when `next` is null. */
         "message"?: string
         /** Return only webhook delivery attempts at or after this RFC 3339 timestamp. */
         "since"?: string

@@ -4,6 +4,7 @@ import { cliCommand } from '../../lib/cli-command.ts'
 import { formatBytes, formatCount } from '../../lib/format.ts'
 import { navigate } from '../../lib/router.ts'
 import { useQuery } from '../../lib/use-query.ts'
+import { requireUnchanged } from '../../lib/versions.ts'
 import { Action, type Form } from '../../ui/action.tsx'
 import { CheckField, SelectField } from '../../ui/fields.tsx'
 import { Loaded, Notice } from '../../ui/status.tsx'
@@ -31,12 +32,19 @@ interface MoveProps {
 /** The button that reassigns partitions. If only the preferred leader changes, it also elects that leader. */
 export function MovePartitions({ partitions, brokers }: MoveProps) {
   const first = partitions[0]!
-  const current = first.replicas.filter((id) => !first.removing.includes(id))
+  const targetOf = ({ replicas, removing }: Placement) => replicas.filter((id) => !removing.includes(id))
+  const current = targetOf(first)
   const isSingle = partitions.length === 1
   const isTransfer = (ids: number[]) =>
     isSingle && first.adding.length === 0 && `${ids.toSorted()}` === `${current.toSorted()}`
   async function submit({ ids }: { ids: number[] }): Promise<void> {
     if (ids.length === 0) throw new Error('Select at least one broker.')
+    if (isSingle) {
+      const query = { prefix: first.topic, internal: true, limit: 1000 }
+      const { data } = await api.GET('/v1/cluster/partitions', { params: { query } })
+      const stored = data.partitions.find((each) => partitionName(each) === partitionName(first))
+      requireUnchanged(targetOf(stored ?? first), current, ids)
+    }
     const reassignments = partitions.map(({ topic, partition }) => {
       const start = isSingle ? 0 : partition % ids.length
       return { topic, partition, replicas: [...ids.slice(start), ...ids.slice(0, start)] }

@@ -97,7 +97,7 @@ export function SendDelayedRecord({ topic }: { readonly topic: string }) {
         </>
       )}
       command={(values) => produceCommand(withDelayHeaders(values))}
-      submit={(values) => produce(withDelayHeaders(values))}
+      submit={(values, header) => produce(withDelayHeaders(values), header)}
       success="Delayed record sent"
     />
   )

@@ -4,6 +4,7 @@ import { cliCommand } from '../../lib/cli-command.ts'
 import { useAllowed } from '../../lib/permissions.ts'
 import { href } from '../../lib/router.ts'
 import { useGet } from '../../lib/use-query.ts'
+import { requireUnchanged } from '../../lib/versions.ts'
 import { Action } from '../../ui/action.tsx'
 import { CheckField, TextField } from '../../ui/fields.tsx'
 
@@ -62,6 +63,8 @@ export function DeadLetterSetup({ group }: { readonly group: Group }) {
         ].join('\n')
       }
       submit={async ({ name, isCopied }) => {
+        const { configs } = (await api.GET('/v1/configs/{type}/{name}', { params })).data
+        requireUnchanged(configs.find((config) => config.name === TOPIC_NAME)?.value, current, name)
         await prepareTopic(name)
         await api.POST('/v1/configs/{type}/{name}', {
           params,

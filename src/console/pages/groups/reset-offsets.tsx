@@ -1,5 +1,6 @@
 import type { Group, GroupPartition, OffsetResetPlan } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
+import { type IdempotencyHeader, once } from '../../lib/bulk.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatCount, formatNumber, ifKnown } from '../../lib/format.ts'
 import { useQuery } from '../../lib/use-query.ts'
@@ -57,7 +58,7 @@ export function ResetOffsets(props: ResetProps) {
           execute: true,
         })
       }
-      submit={(values) => send(props, values, false)}
+      submit={(values, header) => reset(props, values, header)}
       success="Offsets reset"
     />
   )
@@ -82,6 +83,22 @@ function send({ group, partitions }: ResetProps, values: Values, dry_run: boolea
   return api.POST('/v1/groups/{group}/reset-offsets', {
     params: { path: { group: group.key } },
     body: { to: values.to, ...targetOf(values).fields, ...(topics && { topics }), dry_run },
+  })
+}
+
+/** Commits fixed offsets, so that a retry does not move the group any further. */
+async function reset(props: ResetProps, values: Values, header: IdempotencyHeader) {
+  const { partitions } = (await once(header, () => send(props, values, true))).data
+  // A list cannot carry another group's commit metadata, and the broker explains an empty plan.
+  if (values.to === 'group' || partitions.length === 0) return send(props, values, false)
+  const offsets = partitions.map(({ topic, partition, new_offset }) => ({
+    topic,
+    partition,
+    offset: new_offset,
+  }))
+  return api.POST('/v1/groups/{group}/reset-offsets', {
+    params: { path: { group: props.group.key } },
+    body: { to: 'offsets', offsets },
   })
 }
 

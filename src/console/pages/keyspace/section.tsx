@@ -130,7 +130,7 @@ function KeyPage({ name }: { readonly name: string }) {
           description="You cannot undo this. If the key is a lock, another client can acquire it while its holder is still running."
           permission={keyPermission('write', name)}
           command={() => deleteCommand(name)}
-          submit={() => api.DELETE('/v1/keyspace/key', { params })}
+          submit={(_, header) => api.DELETE('/v1/keyspace/key', { params: { ...params, header } })}
           success="Key deleted"
           onDone={() => navigate(['keyspace'], list)}
         />

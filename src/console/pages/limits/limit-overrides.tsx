@@ -1,8 +1,10 @@
 import type { LimitOverride, LimitWithCounts } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
+import { once } from '../../lib/bulk.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatNumber } from '../../lib/format.ts'
 import { useGet } from '../../lib/use-query.ts'
+import { requireUnchanged } from '../../lib/versions.ts'
 import { Action } from '../../ui/action.tsx'
 import { TextField } from '../../ui/fields.tsx'
 import { Card } from '../../ui/layout.tsx'
@@ -55,32 +57,37 @@ export function Overrides({ domain, limit }: OverridesProps) {
   )
 }
 
-/** The button that saves an override. With `current`, it starts from that key's limit. */
+/** The button that adds an override, or changes `current`. Without `limitKey`, it asks for the key. */
 export function SaveOverride({
   label,
   domain,
   limit: { name, limit, window, algorithm = 'token_bucket', envoy },
   current,
-}: OverridesProps & { readonly label: string; readonly current?: LimitOverride }) {
+  limitKey = current?.key,
+}: OverridesProps & {
+  readonly label: string
+  readonly current?: LimitOverride
+  readonly limitKey?: string
+}) {
   const hasBurst = ['token_bucket', 'leaky_bucket', 'gcra'].includes(algorithm)
   const remainingMs = current?.expires_at_ms && current.expires_at_ms - Date.now()
   return (
     <Action
       label={label}
       submitLabel="Save"
-      title={current ? `Override the limit of ${current.key}` : label}
-      description="Replaces any override of this key. What the key has used still counts."
+      title={limitKey ? `Override the limit of ${limitKey}` : label}
+      description="What the key has used still counts."
       permission={['alter', 'limit', domain]}
       disabledReason={envoy && 'Change an imported limit in its configuration file.'}
       initial={{
-        key: current?.key ?? '',
+        key: limitKey ?? '',
         limit: String(current?.limit ?? limit),
         burst: String((hasBurst && current?.burst) || ''),
         expires_in: remainingMs ? `${Math.max(1, Math.ceil(remainingMs / 60_000))}m` : '',
       }}
       fields={({ bind }) => (
         <>
-          {current === undefined && <TextField label="Key" required {...bind('key')} />}
+          {limitKey === undefined && <TextField label="Key" required {...bind('key')} />}
           <div class="field-row">
             <TextField
               label={window ? `Requests per ${window}` : 'Requests at a time'}
@@ -103,8 +110,15 @@ export function SaveOverride({
       command={({ key, expires_in, ...size }) =>
         cliCommand('limit override set', [name, key], { domain, ...size, 'expires-in': expires_in })
       }
-      submit={({ key, limit, burst, expires_in }, header) =>
-        api.PUT('/v1/limits/{name}/overrides/{key}', {
+      submit={async ({ key, limit, burst, expires_in }, header) => {
+        await once(header, async () => {
+          const params = { path: { name }, query: { domain, prefix: key, limit: 1 } }
+          const { overrides } = (await api.GET('/v1/limits/{name}/overrides', { params })).data
+          const stored = overrides.find((each) => each.key === key)
+          if (stored && !current) throw new Error('This key already has an override. Change it in the list.')
+          requireUnchanged(stored, current)
+        })
+        return api.PUT('/v1/limits/{name}/overrides/{key}', {
           params: { path: { name, key }, query: { domain }, header },
           body: {
             limit: Number(limit),
@@ -112,7 +126,7 @@ export function SaveOverride({
             ...(expires_in && { expires_in }),
           },
         })
-      }
+      }}
       success="Override saved"
     />
   )

@@ -151,12 +151,7 @@ function TopKeys({ limit, domain }: { readonly limit: LimitWithCounts; readonly 
         rowActions={({ key, override }) => (
           <>
             {key !== '' && override === undefined && (
-              <SaveOverride
-                label="Override"
-                domain={domain}
-                limit={limit}
-                current={{ key, limit: limit.limit }}
-              />
+              <SaveOverride label="Override" domain={domain} limit={limit} limitKey={key} />
             )}
             <KeyActions name={name} domain={domain} limitKey={key} isShadow={limit.shadow === true} />
           </>

@@ -1,5 +1,6 @@
 import type { StoredRecord } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
+import type { IdempotencyHeader } from '../../lib/bulk.ts'
 import { cliCommand, shellQuote } from '../../lib/cli-command.ts'
 import { Action, type Form } from '../../ui/action.tsx'
 import { type Binding, SelectField, TextField } from '../../ui/fields.tsx'
@@ -30,10 +31,10 @@ export function produceCommand(draft: Draft): string {
   return `printf '%s\\n' ${shellQuote(JSON.stringify(toRecord(draft)))} | ${cliCommand('produce', [draft.topic], { 'from-json': true })}`
 }
 
-/** Writes a draft to its topic. A retry can create a duplicate. */
-export function produce(draft: Draft) {
+/** Writes a draft to its topic. */
+export function produce(draft: Draft, header: IdempotencyHeader) {
   return api.POST('/v1/topics/{topic}/records', {
-    params: { path: { topic: draft.topic } },
+    params: { path: { topic: draft.topic }, header },
     body: toRecord(draft),
   })
 }

@@ -2,6 +2,7 @@ import { useEffect, useState } from 'preact/hooks'
 import { HttpProblemError, type StoredRecord } from '../../../../sdk/javascript/src/client.ts'
 import { decodeText, nonBlankLines } from '../../../base/text.ts'
 import { api, errorMessage, isTemporary } from '../../lib/api.ts'
+import type { IdempotencyHeader } from '../../lib/bulk.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatCount } from '../../lib/format.ts'
 import { identity } from '../../lib/session.ts'
@@ -176,21 +177,31 @@ export function ImportRecords({ topic }: { readonly topic: string }) {
       command={({ file, partition }) =>
         cliCommand('produce', [topic], { 'from-json': true, file: file!.name, partition })
       }
-      submit={({ file, partition }) => importFile(topic, file!, partition)}
+      submit={({ file, partition }, header) => importFile(topic, file!, partition, header)}
       success="Records imported"
       onDone={reloadRecords}
     />
   )
 }
 
-async function importFile(topic: string, file: File, partition: string): Promise<void> {
+async function importFile(
+  topic: string,
+  file: File,
+  partition: string,
+  header: IdempotencyHeader,
+): Promise<void> {
   if (file.size > FILE_BYTES_MAX) throw new Error('The file exceeds 256 MiB. Import it with the CLI command.')
   const batches: StoredRecord[][] = []
-  let length = REQUEST_CHARACTERS_MAX
+  const params = { path: { type: 'topic', name: topic } } as const
+  const response = await api.GET('/v1/configs/{type}/{name}', { params }).catch(() => null)
+  const configOf = (key: string) => response?.data.configs.find(({ name }) => name === key)?.value
+  // The records of a request can form one batch, and a character has up to 3 bytes.
+  const lengthMax = Math.min(REQUEST_CHARACTERS_MAX, Number(configOf('max.message.bytes') ?? Infinity) / 4)
+  let length = lengthMax
   const text = decodeText(new Uint8Array(await file.arrayBuffer()), file.name)
   for (const { number, text: line } of nonBlankLines(text)) {
     length += line.length
-    if (length > REQUEST_CHARACTERS_MAX || batches.at(-1)!.length === REQUEST_RECORDS_MAX) {
+    if (length > lengthMax || batches.at(-1)!.length === REQUEST_RECORDS_MAX) {
       batches.push([])
       length = line.length
     }
@@ -201,11 +212,12 @@ async function importFile(topic: string, file: File, partition: string): Promise
     }
   }
   if (batches.length === 0) throw new Error('The file has no records.')
-  await checkRetention(topic, batches.flat())
+  checkRetention(configOf, batches.flat())
   await checkPartitions(topic, batches.flat())
   let count = 0
   for (const body of batches) {
-    await api.POST('/v1/topics/{topic}/records', { params: { path: { topic } }, body }).catch((error) => {
+    const params = { path: { topic }, header: { 'Idempotency-Key': `${header['Idempotency-Key']}-${count}` } }
+    await api.POST('/v1/topics/{topic}/records', { params, body }).catch((error) => {
       // The broker writes each partition separately, and returns a receipt for each record that it has stored.
       const { records: receipts = [] } = (error instanceof HttpProblemError ? error.problem : {}) as {
         records?: unknown[]
@@ -223,10 +235,10 @@ async function importFile(topic: string, file: File, partition: string): Promise
 }
 
 /** Rejects records that retention would delete at its next check. A user who may not read the configs gets no check. */
-async function checkRetention(topic: string, records: readonly StoredRecord[]): Promise<void> {
-  const params = { path: { type: 'topic', name: topic } } as const
-  const response = await api.GET('/v1/configs/{type}/{name}', { params }).catch(() => null)
-  const configOf = (key: string) => response?.data.configs.find(({ name }) => name === key)?.value
+function checkRetention(
+  configOf: (key: string) => string | null | undefined,
+  records: readonly StoredRecord[],
+): void {
   const retentionMs = Number(configOf('retention.ms') ?? -1)
   const expires =
     configOf('cleanup.policy')?.includes('delete') && configOf('message.timestamp.type') === 'CreateTime'

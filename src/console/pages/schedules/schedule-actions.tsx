@@ -1,5 +1,7 @@
+import { useState } from 'preact/hooks'
 import type { NewSchedule, Schedule } from '../../../../sdk/javascript/src/generated/paths.ts'
-import { api, hasStatus } from '../../lib/api.ts'
+import { api, errorMessage, hasStatus } from '../../lib/api.ts'
+import type { IdempotencyHeader } from '../../lib/bulk.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatCount } from '../../lib/format.ts'
 import { navigate } from '../../lib/router.ts'
@@ -11,7 +13,6 @@ import { Notice } from '../../ui/status.tsx'
 import { pipeJson } from '../definitions/definition-actions.tsx'
 import { applyTexts, Fields, flagsOf, type Texts, textsOf } from '../definitions/definition-form.tsx'
 import { findQueues } from '../queues/section.tsx'
-import { findTopics } from '../topics/topic-field.tsx'
 import { findWebhooks } from '../webhooks/section.tsx'
 import { CronParts, CronPreview, PRESETS } from './cron-editor.tsx'
 import { FIELD_GROUPS, SCHEDULE_FIELDS, TARGET_FIELDS, TIMING_FIELDS } from './schedule-fields.ts'
@@ -52,45 +53,55 @@ export function SaveSchedule({ saved }: { readonly saved?: Saved<Schedule> }) {
         kind: Object.keys(before.target ?? {}).find((key) => key in KINDS) ?? 'topic',
         ...textsOf(SCHEDULE_FIELDS, before),
       }}
-      fields={(form) => <ScheduleForm form={form} isNew={!saved} />}
+      fields={(form) => <ScheduleForm form={form} saved={saved?.definition} />}
       command={(texts) => {
         const definition = build(texts)
         const flags = flagsOf(SCHEDULE_FIELDS, texts, definition)
         const topic = newTopic(definition)
-        const save = flags
+        const command = flags
           ? cliCommand('schedule set', [texts['id']!, definition.pattern], {
               ...flags,
               pattern: null,
               replace: saved !== undefined,
             })
           : pipeJson({ id: texts['id'], ...definition }, cliCommand('schedule import', ['/dev/stdin']))
-        return topic ? `${cliCommand('topic create', [topic], { 'if-not-exists': true })}\n${save}` : save
+        return topic
+          ? `${cliCommand('topic create', [topic], { 'if-not-exists': true })}\n${command}`
+          : command
       }}
-      submit={async (texts, header) => {
-        const body = build(texts)
-        if (body.target.topic) await createIfMissing(body.target.topic)
-        return api.PUT('/v1/schedules/{id}', {
-          params: { path: { id: texts['id']! }, header: { ...header, ...precondition(saved) } },
-          body,
-        })
-      }}
+      submit={(texts, header) => save(texts['id']!, build(texts), saved, header)}
       success="Schedule saved"
       onDone={(_, { data }) => saved || navigate(['schedules', data.id])}
     />
   )
 }
 
-async function createIfMissing(name: string): Promise<void> {
-  if ((await findTopics(name, AbortSignal.timeout(20_000))).includes(name)) return
+/** Saves a schedule. Creates its target topic only if the broker has found nothing else wrong. */
+async function save(
+  id: string,
+  body: NewSchedule,
+  saved: Saved<Schedule> | undefined,
+  header: IdempotencyHeader,
+) {
+  const put = (header: IdempotencyHeader) =>
+    api.PUT('/v1/schedules/{id}', {
+      params: { path: { id }, header: { ...header, ...precondition(saved) } },
+      body,
+    })
   try {
-    await api.POST('/v1/topics', { body: { name } })
+    return await put(header)
   } catch (error) {
-    // The search returns only the first matches, so the topic may exist. Otherwise, saving reports the error.
-    if (!hasStatus(error, 409) && !hasStatus(error, 403)) throw error
+    if (!/target topic \S+ does not exist/.test(errorMessage(error))) throw error
   }
+  await api.POST('/v1/topics', { body: { name: body.target.topic! } }).catch((error) => {
+    if (!hasStatus(error, 409)) throw error
+  })
+  return put({ 'Idempotency-Key': `${header['Idempotency-Key']}-again` })
 }
 
-function ScheduleForm({ form, isNew }: { readonly form: Form<Texts>; readonly isNew: boolean }) {
+function ScheduleForm({ form, saved }: { readonly form: Form<Texts>; readonly saved: Schedule | undefined }) {
+  // A custom pattern can equal a preset.
+  const [isCustom, setCustom] = useState(false)
   const { values, bind, set } = form
   const { trigger = '', pattern = '', kind = '' } = values
   const find = kind === 'queue' ? findQueues : findWebhooks
@@ -98,21 +109,21 @@ function ScheduleForm({ form, isNew }: { readonly form: Form<Texts>; readonly is
   return (
     <>
       <div class="field-row">
-        {isNew && <TextField label="Name" required {...bind('id')} />}
+        {!saved && <TextField label="Name" required {...bind('id')} />}
         <SelectField<string> label="Each run" options={KINDS} {...bind('kind')} />
         <Fields rows={[TARGET_FIELDS.map((field) => ({ ...field, suggestions }))]} form={form} />
       </div>
       <SelectField<string>
         label="When"
         options={{ ...PRESETS, ...TRIGGERS }}
-        value={trigger === 'time' && Object.hasOwn(PRESETS, pattern) ? pattern : trigger}
-        onChange={(choice) =>
+        value={trigger === 'time' && !isCustom && Object.hasOwn(PRESETS, pattern) ? pattern : trigger}
+        onChange={(choice) => {
+          setCustom(choice === 'time')
+          const custom = saved?.pattern ?? '30 2 * * *'
           set(
-            choice in TRIGGERS
-              ? { trigger: choice, pattern: '30 2 * * *' }
-              : { trigger: 'time', pattern: choice },
+            choice in TRIGGERS ? { trigger: choice, pattern: custom } : { trigger: 'time', pattern: choice },
           )
-        }
+        }}
       />
       <Fields rows={TIMING_FIELDS} form={form} />
       {trigger === 'time' && (

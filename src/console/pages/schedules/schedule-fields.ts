@@ -202,6 +202,22 @@ export const FIELD_GROUPS: Readonly<Record<string, FieldRows>> = {
         when: isJob,
       },
     ],
+    [
+      {
+        path: 'target.retry.jitter',
+        label: 'Retry jitter',
+        codec: NUMBER,
+        placeholder: "The queue's",
+        when: isJob,
+      },
+      {
+        path: 'target.retry.stalls',
+        label: 'Stalls allowed',
+        codec: NUMBER,
+        placeholder: "The queue's",
+        when: isJob,
+      },
+    ],
   ],
 }
 

@@ -1,3 +1,4 @@
+import { NAME_LIST } from '../../lib/name-list.ts'
 import {
   DURATION,
   type FieldRows,
@@ -5,7 +6,6 @@ import {
   listOf,
   NAMED_VALUES,
   NUMBER,
-  TEXT,
   type Texts,
 } from '../definitions/definition-form.tsx'
 
@@ -21,7 +21,7 @@ export const BASIC_FIELDS: FieldRows = [
       path: 'topics',
       label: 'Topics',
       flag: 'topic',
-      codec: listOf(TEXT),
+      codec: NAME_LIST,
       control: 'topic',
       required: true,
       hint: 'Separate topics with commas.',
@@ -55,9 +55,9 @@ export const FIELD_GROUPS: Readonly<Record<string, FieldRows>> = {
         path: 'event_types',
         label: 'Event types',
         flag: 'event-type',
-        codec: listOf(TEXT),
+        codec: NAME_LIST,
         placeholder: 'order.paid, invoice.*',
-        hint: 'Matches the event-type header, or the type field of a JSON value.',
+        hint: 'Matches the event-type header, or the type field of a JSON value. Put a type that has spaces in quotes.',
       },
     ],
     [

@@ -31,6 +31,9 @@ export async function listAttempts(
   const attempts: AttemptLogEntry[] = []
   const beforeOffset = cursor === '' ? null : Number(cursor)
   const messages = message === undefined ? null : [message, deliveredMessageId(message)]
+  // Lists shorten a long ID with an ellipsis.
+  const [head, tail] = message?.split('…') ?? []
+  const isShortened = (id: string) => tail !== undefined && id.startsWith(head!) && id.endsWith(tail)
   const search = {
     webhooks: selected,
     sinceMs,
@@ -42,7 +45,7 @@ export async function listAttempts(
     const isAttempt = event.type === 'attempt'
     const isMatch =
       (state === undefined || state === (isAttempt ? event.state : event.type)) &&
-      (messages === null || (isAttempt && messages.includes(event.message)))
+      (messages === null || (isAttempt && (messages.includes(event.message) || isShortened(event.message))))
     if (isMatch) attempts.push(event)
     return attempts.length < limit
   })

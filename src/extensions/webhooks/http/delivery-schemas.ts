@@ -99,7 +99,7 @@ export const ATTEMPTS_QUERY = {
     'Return only webhook delivery attempts in this state, or only other webhook events of this type, such as `disabled`.',
   ),
   message: string(
-    'Return only webhook delivery attempts for this message ID, which is the `id` of an event. The search is complete only when `next` is null.',
+    'Return only webhook delivery attempts for this message ID, which is the `id` of an event. An ellipsis (`…`) stands for any middle part. The search is complete only when `next` is null.',
     { maxLength: 255 },
   ),
   since: string('Return only webhook delivery attempts at or after this RFC 3339 timestamp.'),

@@ -1,6 +1,7 @@
+import { ProblemError } from '../../../endpoint/http-problem.ts'
 import type { HttpRequest, HttpResponse } from '../../../endpoint/http-route.ts'
 import type { Authenticator, Principal } from '../../../model/security/access-control.ts'
-import { stateOf, WebhookError } from '../http/problems.ts'
+import { badRequest, stateOf, WebhookError } from '../http/problems.ts'
 import type { WebhookFacade } from '../http/webhook-facade.ts'
 import type { PortalLink, WebhookState } from '../state/commands.ts'
 import { parseLinkToken } from './link-token.ts'
@@ -17,6 +18,14 @@ const TENANT_MESSAGES: Partial<Record<WebhookError['type'], string>> = {
   'too-many-replays': 'too many messages are being sent again: wait for them, or select a shorter time range',
   'precondition-failed': 'the endpoint was changed by another request: try again',
 }
+
+/**
+ * The only form of Idempotency-Key that the portal accepts: one slot, so that a tenant cannot fill the store of
+ * responses. The sequence number is a server's time in milliseconds.
+ */
+const PORTAL_KEY = /^millrace-slot:portal:(\d{1,15})$/
+/** A sequence number in the future blocks the tenant's changes until then. */
+const CLOCK_SKEW_MS_MAX = 60_000
 
 /** The operations that a portal link performs on a webhook. */
 const LINK_OPERATIONS = ['describe', 'read', 'write', 'alter', 'delete'] as const
@@ -121,7 +130,16 @@ export class PortalAccess implements Authenticator {
     }
     try {
       const link = await requireLink()
-      this.#quotas ??= new TenantQuotas(this.#webhooks.components.environment)
+      const { environment } = this.#webhooks.components
+      const key = request.idempotency?.key
+      if (
+        key !== undefined &&
+        !(Number(PORTAL_KEY.exec(key)?.[1]) <= environment.wallMs() + CLOCK_SKEW_MS_MAX)
+      )
+        throw badRequest(
+          'the Idempotency-Key must be millrace-slot:portal: and the current time in milliseconds',
+        )
+      this.#quotas ??= new TenantQuotas(environment)
       if (isChange) this.#quotas.spend(link.template.tenant, 'changes', 1)
       return await handle(new TenantSession(this.#webhooks, link, this.#quotas, requireLink))
     } catch (error) {
@@ -131,6 +149,8 @@ export class PortalAccess implements Authenticator {
 }
 
 function rethrowForTenant(error: unknown): never {
+  if (error instanceof ProblemError && error.response.status === 503)
+    throw new WebhookError('not-ready', TENANT_MESSAGES['not-ready']!)
   if (!(error instanceof WebhookError)) throw error
   // One message for all, so that a tenant cannot test which internal host names exist.
   const isBlockedUrl =

@@ -1,8 +1,9 @@
+import { createHash } from 'node:crypto'
 import { sumBy } from '../../../base/collections.ts'
 import { defineRoute, type UnboundRoute } from '../../../endpoint/define-route.ts'
-import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
+import { type HttpRequest, type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import { boolean, exactObject, type JsonOf } from '../../../endpoint/json-schemas.ts'
-import { formatEtag } from '../../../endpoint/version-condition.ts'
+import { formatEtag, matchesEtag } from '../../../endpoint/version-condition.ts'
 import type { PortalApi } from '../../../state-machine/service/define-service.ts'
 import { mapCredentials, REDACTED, webhookOrigin } from '../credentials.ts'
 import { TENANT_WEBHOOKS_MAX, WEBHOOK_FIELDS, type WebhookDefinition } from '../definition.ts'
@@ -62,12 +63,13 @@ export function portalApi(webhooks: WebhookFacade): PortalApi {
 const ROUTES: readonly UnboundRoute<TenantSession>[] = [
   defineRoute('GET', '/api/link', {
     ...TENANT_ROUTE,
-    handle: (_, { link }: TenantSession) =>
+    handle: (_, { link, webhooks }: TenantSession) =>
       jsonResponse(200, {
         tenant: link.template.tenant,
         expires_at: new Date(link.expiresMs).toISOString(),
         event_types: link.eventTypes,
         endpoints_max: TENANT_WEBHOOKS_MAX,
+        now_ms: Math.floor(webhooks.components.environment.wallMs()),
       }),
   }),
   defineRoute('GET', '/api/endpoints', {
@@ -85,7 +87,7 @@ const ROUTES: readonly UnboundRoute<TenantSession>[] = [
       const { webhooks, link, scope, recheck } = session
       const input = withTenantFields(link.template, request.body)
       const options = { owner: link.owner, condition: { noneMatch: '*' }, recheck, ...scope }
-      const id = newEndpointId(session)
+      const id = newEndpointId(session, request)
       if (session.isDenied(id))
         throw new WebhookError('owner-denied', `an ACL denies access to webhook ${id}`)
       const { state } = await saveWebhook(webhooks, id, input, request, options)
@@ -99,6 +101,7 @@ const ROUTES: readonly UnboundRoute<TenantSession>[] = [
   }),
   defineRoute('PUT', '/api/endpoints/:id', {
     ...ENDPOINT_ROUTE,
+    isVersioned: true,
     body: ENDPOINT_SCHEMA,
     longPolls: true,
     async handle(request, session: TenantSession) {
@@ -115,7 +118,7 @@ const ROUTES: readonly UnboundRoute<TenantSession>[] = [
           "this endpoint's custom headers and TLS settings cannot move to another scheme, host or port: set remove_credentials to continue without them",
         )
       const kept = isSameOrigin ? input : withoutCredentials
-      const options = { owner, condition: { match: formatEtag(version) }, recheck, ...scope }
+      const options = { owner, condition: conditionOf(request, version), recheck, ...scope }
       const { state } = await saveWebhook(webhooks, id, kept, request, options)
       return jsonResponse(200, endpointJson(state, session))
     },
@@ -230,19 +233,36 @@ const ROUTES: readonly UnboundRoute<TenantSession>[] = [
 function commandRoute(method: HttpRoute['method'], suffix: string, kind: 'delete' | 'pause' | 'resume') {
   return defineRoute(method, `/api/endpoints/:id${suffix}`, {
     ...ENDPOINT_ROUTE,
+    isVersioned: kind === 'delete',
     async handle(request, session: TenantSession) {
-      const { id } = (await session.get(request.parameters.id)).webhook
-      const state = stateOf(await session.webhooks.submit({ kind, id, ...session.scope }, request))
+      const { id, version } = (await session.get(request.parameters.id)).webhook
+      const condition = kind === 'delete' && { condition: conditionOf(request, version) }
+      const state = stateOf(
+        await session.webhooks.submit({ kind, id, ...condition, ...session.scope }, request),
+      )
       return jsonResponse(200, endpointJson(state, session))
     },
   })
 }
 
-/** Returns a random webhook name in the partition of the tenant's links, which can then count the tenant's webhooks. */
-function newEndpointId({ webhooks, link }: TenantSession): string {
+/**
+ * Requires the `version` that the handler has read. A stale If-Match is left to the state machine, which first
+ * recognizes a retry.
+ */
+function conditionOf({ headers }: HttpRequest, version: string) {
+  const match = headers?.['if-match'] ?? '*'
+  return { match: matchesEtag(match, version) ? formatEtag(version) : match }
+}
+
+/**
+ * Returns a new webhook name in the partition of the tenant's links, which can then count the tenant's webhooks.
+ * A retry gets the same name, because an Idempotency-Key is scoped to one webhook.
+ */
+function newEndpointId({ webhooks, link }: TenantSession, { idempotency }: HttpRequest): string {
   const partition = webhooks.port.partitionOf(link.template.tenant)
-  for (;;) {
-    const id = `ep_${webhooks.components.environment.randomBytes(ID_BYTES).toString('hex')}`
+  const seed = idempotency?.key ?? webhooks.components.environment.randomBytes(ID_BYTES).toString('hex')
+  for (let count = 0; ; count++) {
+    const id = `ep_${createHash('sha256').update(`${link.id} ${seed} ${count}`).digest().toString('hex', 0, ID_BYTES)}`
     if (webhooks.port.partitionOf(id) === partition) return id
   }
 }
@@ -275,6 +295,7 @@ function endpointJson(
   const graceEndMs = Math.max(0, ...secrets.map(({ untilMs }) => untilMs ?? 0))
   return {
     id,
+    version: formatEtag(webhook.version),
     url: definition.url,
     has_credentials: hasCredentials(definition),
     description: definition.description ?? '',

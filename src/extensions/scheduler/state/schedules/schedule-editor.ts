@@ -100,6 +100,7 @@ export class ScheduleEditor {
     const changed: StoredSchedule[] = []
     const saved: StoredSchedule[] = []
     let newCount = 0
+    let targetDetail: string | undefined
     for (const named of schedules) {
       const existing = this.#stores.schedules.get(named.id)
       const error =
@@ -108,12 +109,11 @@ export class ScheduleEditor {
       // The route has authorized the owner. If this broker's ACLs lag behind, the schedule starts paused.
       const targetError =
         scheduleDenialReason(named, context.denialOf) === null ? checkTargetTopic(named, context) : null
-      if (targetError !== null)
-        return reject(requestId, 'invalid-target', `schedule ${named.id}: ${targetError}`)
+      if (targetError !== null) targetDetail ??= `schedule ${named.id}: ${targetError}`
       const stored = this.#toStoredSchedule(named, existing, pausedIds.includes(named.id), context)
       const schedule = resolvePastRun(stored, existing, this.#stores.parsedSchedules, calendarMsOf(context))
       if (typeof schedule === 'string') return reject(requestId, 'bad-request', schedule)
-      this.#stores.targets.confirm(named.definition.target)
+      if (targetError === null) this.#stores.targets.confirm(named.definition.target)
       saved.push(schedule)
       if (schedule !== existing) changed.push(schedule)
       if (existing === undefined) newCount++
@@ -122,6 +122,8 @@ export class ScheduleEditor {
     if (error !== null) return reject(requestId, 'dependency-conflict', error)
     const detail = this.#stores.schedules.capacityError(schedules)
     if (detail !== null) return reject(requestId, 'too-many-schedules', detail)
+    // This is reported last, so that a client creates a missing topic only for a valid schedule.
+    if (targetDetail !== undefined) return reject(requestId, 'invalid-target', targetDetail)
     // The dependencies of a schedule in a batch may not be stored yet.
     const states = saved.map((schedule) =>
       describeSchedule(schedule, context, saved.length === 1 ? this.#stores.dependencyChecker : undefined),
