@@ -32,7 +32,13 @@ it('accepts exactly the texts that JSON.parse accepts', () => {
     fc.property(fc.oneof(tokens, damaged), (text) => {
       const parsed = attempt(() => JSON.parse(text))
       expect(isJson(Buffer.from(text))).toBe(parsed !== undefined)
-      if (!text.includes('__proto__')) expect(attempt(() => parseEnvelope(text))).toEqual(parsed)
+      if (text.includes('__proto__')) return
+      try {
+        expect(attempt(() => parseEnvelope(text))).toEqual(parsed)
+      } catch (error) {
+        if (!(error instanceof RangeError)) throw error
+        expect(error.message).toContain('would be rounded')
+      }
     }),
     { numRuns: 3_000 },
   )

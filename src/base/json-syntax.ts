@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer'
 import { getOrCreate } from './collections.ts'
+import { exactNumber, unquoteJson } from './exact-json.ts'
 import type { JsonPath } from './json-path.ts'
 
 const QUOTE = 0x22
@@ -108,11 +109,6 @@ function skipSeparator(bytes: Buffer, from: number): number {
   return skipWhitespace(bytes, skipWhitespace(bytes, from) + 1)
 }
 
-/** Decodes a valid JSON string. */
-export function unquoteJson(quoted: string): string {
-  return quoted.includes('\\') ? (JSON.parse(quoted) as string) : quoted.slice(1, -1)
-}
-
 /** A valid JSON value as source text. Parsing it would round 64-bit integers and turn `1.0` into `1`. */
 export interface RawJson {
   /** The UTF-8 text, as a view of the document that contains the value. */
@@ -134,6 +130,7 @@ const OPENERS = new Int32Array(16)
  * named in `rawFields` is only validated, and becomes a `RawJson` that retains `bytes`. The caller must
  * check that the bytes are UTF-8.
  * @throws SyntaxError if the JSON is invalid, or the rest of it is too complex or has the key `__proto__`
+ * @throws RangeError if `exactNumber` rejects a number in the rest
  */
 export function parseJsonEnvelope(bytes: Buffer, rawFields: readonly string[]): unknown {
   let at = 0
@@ -157,19 +154,19 @@ export function parseJsonEnvelope(bytes: Buffer, rawFields: readonly string[]): 
     at = end
     return { bytes: bytes.subarray(start, end), depth }
   }
-  function scalar(): unknown {
+  function scalar(field: string): unknown {
     const start = skipWhitespace(bytes, at)
     const end = skipScalar(bytes, start)
     if (end === INVALID) fail()
     at = end
-    return parseScalar(bytes.utf8Slice(start, end))
+    return parseScalar(bytes.utf8Slice(start, end), field)
   }
   function key(): string {
     const start = skipWhitespace(bytes, at)
     const known = plainKeys.find((name) => isQuoted(bytes, start, name))
     at = known === undefined ? start : start + known.length + 2
     if (known !== undefined) return known
-    const name = scalar()
+    const name = scalar('')
     if (typeof name !== 'string') fail()
     if (at - start - 2 > JSON_KEY_BYTES_MAX) fail(`a key is longer than ${JSON_KEY_BYTES_MAX} bytes`)
     if (name === '__proto__') fail('forbidden key __proto__')
@@ -185,31 +182,31 @@ export function parseJsonEnvelope(bytes: Buffer, rawFields: readonly string[]): 
     } while (accept(COMMA))
     if (!accept(opener + CLOSER_OFFSET)) fail()
   }
-  function value(depth: number): unknown {
+  function value(depth: number, field: string): unknown {
     if (depth > ENVELOPE_DEPTH_MAX) fail(`more than ${ENVELOPE_DEPTH_MAX} levels of nesting`)
     if (accept(OPENING_BRACKET)) {
       const array: unknown[] = []
-      eachEntry(OPENING_BRACKET, () => array.push(value(depth + 1)))
+      eachEntry(OPENING_BRACKET, () => array.push(value(depth + 1, field)))
       return array
     }
-    if (!accept(OPENING_BRACE)) return scalar()
+    if (!accept(OPENING_BRACE)) return scalar(field)
     const object: Record<string, unknown> = {}
     eachEntry(OPENING_BRACE, () => {
       const name = key()
       if (!accept(COLON)) fail()
-      object[name] = rawFields.includes(name) ? raw() : value(depth + 1)
+      object[name] = rawFields.includes(name) ? raw() : value(depth + 1, name)
     })
     return object
   }
 
-  const root = value(0)
+  const root = value(0, '')
   return skipWhitespace(bytes, at) === bytes.length ? root : fail()
 }
 
 /** Like `JSON.parse` for a valid scalar, but faster. */
-function parseScalar(text: string): unknown {
+function parseScalar(text: string, field: string): unknown {
   if (text.charCodeAt(0) === QUOTE) return unquoteJson(text)
-  return text.charCodeAt(0) <= NINE ? Number(text) : JSON.parse(text)
+  return text.charCodeAt(0) <= NINE ? exactNumber(text, field) : JSON.parse(text)
 }
 
 /** Returns whether the bytes at `start` are an ASCII text in quotes. */

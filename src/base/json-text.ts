@@ -1,3 +1,5 @@
+import { stringifyJson } from './exact-json.ts'
+
 /**
  * The deepest nesting of arrays and objects that the broker serializes or inspects. The limit is explicit
  * because JSON.stringify overflows the stack on deep values in some versions of Node.js and not in others.
@@ -5,13 +7,14 @@
 export const JSON_DEPTH_MAX = 1_000
 
 /**
- * Serializes a value that came from JSON.parse. Returns null if it is nested deeper than `JSON_DEPTH_MAX`.
+ * Serializes a value that came from `parseJson`. Returns null if it is nested deeper than `JSON_DEPTH_MAX`.
  */
 export function jsonText(value: unknown): string | null {
-  return isDeeperThan(value, JSON_DEPTH_MAX) ? null : JSON.stringify(value)
+  return isDeeperThan(value, JSON_DEPTH_MAX) ? null : stringifyJson(value)
 }
 
-function isDeeperThan(value: unknown, depth: number): boolean {
+/** Returns whether arrays and objects are nested more than `depth` levels deep. */
+export function isDeeperThan(value: unknown, depth: number): boolean {
   if (typeof value !== 'object' || value === null) return false
   return depth === 0 || Object.values(value).some((member) => isDeeperThan(member, depth - 1))
 }

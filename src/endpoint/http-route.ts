@@ -1,4 +1,5 @@
 import type { Readable } from 'node:stream'
+import { stringifyJson } from '../base/exact-json.ts'
 import type { Fence } from '../model/broker/fencing-token.ts'
 import type { UserTraffic } from '../model/broker/user-traffic.ts'
 import type { Caller, Operation, ResourceType } from '../model/security/access-control.ts'
@@ -205,5 +206,5 @@ export function jsonResponse<const Json>(
   value: Json,
   headers?: HttpResponse['headers'],
 ): HttpResponse<Json> {
-  return { status, contentType: 'application/json', headers, body: `${JSON.stringify(value)}\n` }
+  return { status, contentType: 'application/json', headers, body: `${stringifyJson(value)}\n` }
 }

@@ -42,7 +42,7 @@ export function recordToJson(record: SerializableRecord, base64: boolean) {
 const NO_TIMESTAMP = -1
 
 /**
- * Converts a parsed JSON object to a record, and calls `fail` if it is invalid. `value` is required and is a
+ * Converts an object from `parseJson` to a record, and calls `fail` if it is invalid. `value` is required and is a
  * string, null, `{"base64": …}` or `{"json": …}`. `key`, `headers`, `partition` and `timestamp` are optional.
  * `topic` and `offset` are ignored.
  */
@@ -84,29 +84,11 @@ function parseBytes(value: unknown, name: string, fail: Fail): Buffer | null {
   if (typeof value === 'string') return Buffer.from(value)
   if (isObject(value) && Object.keys(value).length === 1) {
     const { base64, json } = value
-    if (json !== undefined) return serializeJson(json, name, fail)
+    if (json !== undefined)
+      return Buffer.from(jsonText(json) ?? fail(`has a '${name}' whose JSON is nested too deeply`))
     if (typeof base64 === 'string' && BASE64.test(base64)) return Buffer.from(base64, 'base64')
   }
   return fail(`has an invalid '${name}': expected a string, null, {"base64":"…"} or {"json":…}`)
-}
-
-/**
- * Matches serialized JSON that may contain a number beyond the safe integer range: 16 digits, an exponent, or
- * the `null` that Infinity serializes to.
- */
-const POSSIBLY_UNSAFE_NUMBER = /\d{16}|\de\+|null/
-
-function serializeJson(json: unknown, name: string, fail: Fail): Buffer {
-  const text = jsonText(json)
-  if (text === null) return fail(`has a '${name}' whose JSON is nested too deeply`)
-  if (POSSIBLY_UNSAFE_NUMBER.test(text))
-    JSON.stringify(json, (_key, part: unknown) => {
-      // Parsing may have rounded this number, so it could differ from what the client sent.
-      if (typeof part === 'number' && Math.abs(part) > Number.MAX_SAFE_INTEGER)
-        fail(`has a number in '${name}' that is too large to store exactly: send the JSON as a string`)
-      return part
-    })
-  return Buffer.from(text)
 }
 
 function isObject(value: unknown): value is Record<string, unknown> {

@@ -190,7 +190,12 @@ test('does not round a 64-bit number in a webhook filter', async () => {
   const ui = await openPage('webhooks/filtered')
   await openFullForm(ui, 'Edit')
   await ui.fill({ Conditions: '[{"path": "$.id", "in": [9007199254740993]}]' })
-  await expectRejection(ui, 'would be rounded')
+  await ui.submit()
+  await ui.page.reload()
+  await openFullForm(ui, 'Edit')
+  expect(await ui.dialog.getByLabel('Conditions').inputValue()).toBe(
+    '[{"path":"$.id","in":[9007199254740993]}]',
+  )
 })
 
 test('neither an edit nor its command splits a value that contains a separator', async () => {

@@ -200,6 +200,24 @@ test('rejects an import that is not UTF-8, and accepts a byte order mark and CRL
   expect(await read('from-windows')).toMatchObject([{ value: 'müller' }])
 })
 
+test('imports JSON with every digit, and finds text that it spells with escapes', async () => {
+  await create('exact')
+  const ui = await open(api.httpUrl, 'topics/exact')
+  await ui.click('Import')
+  const json = String.raw`{"2":0.12345678901234567890123,"1":1e400,"rate":1.0,"name":"\u5c71\u7530"}`
+  const buffer = Buffer.from(
+    `{"key":"order-1","value":{"json":${json}}}\n{"key":"order-2","value":"other"}\n`,
+  )
+  await ui.dialog
+    .getByLabel('JSON lines file')
+    .setInputFiles({ name: 'a.jsonl', mimeType: 'text/plain', buffer })
+  await ui.submit()
+  expect((await read('exact')).map(({ value }) => value)).toEqual([json, 'other'])
+  await expect.poll(() => shownKeys(ui), WAIT).toHaveLength(2)
+  await ui.goto(`topics/exact?text=${encodeURIComponent('山田')}`)
+  await expect.poll(() => shownKeys(ui), WAIT).toEqual(['order-1'])
+})
+
 test('does not import records that retention would delete at once', async () => {
   await create('last-year')
   const ui = await open(api.httpUrl, 'topics/last-year')

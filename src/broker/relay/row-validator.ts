@@ -131,7 +131,7 @@ export class RowValidator {
         : this.#routeChange(kind, target, body, ageMs)
       return { row: { id, orderingKey, change }, port, partition }
     } catch (error) {
-      if (error instanceof SyntaxError)
+      if (error instanceof SyntaxError || error instanceof RangeError)
         return { error: `cannot parse the body: ${error.message}`, isTemporary: false }
       if (!(error instanceof ProblemError)) throw error
       const { status, body: problem } = error.response

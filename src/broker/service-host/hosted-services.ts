@@ -44,6 +44,7 @@ import type { BrokerSecurity } from '../auth/broker-security.ts'
 import { OwnerAuthorizer } from '../auth/owner-authorizer.ts'
 import { StateMachineTopic } from '../cluster/state-machine-topic.ts'
 import { lineageOf } from '../metadata/cluster-lineage.ts'
+import { releaseLevelOf } from '../metadata/features.ts'
 import {
   isInternalTopic,
   SERVICE_BATCH_BYTES_MAX,
@@ -270,6 +271,7 @@ export class HostedServices implements ServiceHooks {
       redriveProgress: dependencies.redriveProgress,
       isolation: dependencies.isolation,
       peerOf: (peer) => this.#services.find((other) => other.name === peer)?.port,
+      featureLevel: () => releaseLevelOf(metadata.image),
       validateRecord: (topic, record) => validateServiceRules(metadata, topic, record),
       environment,
       logger,

@@ -1,6 +1,6 @@
-import type { Job, JobAttempt, JobPage, ListedJob } from '../../../sdk/javascript/src/generated/paths.ts'
+import type { Job, JobAttempt, ListedJob } from '../../../sdk/javascript/src/generated/paths.ts'
 import { sumBy } from '../../base/collections.ts'
-import { extractRawJson } from '../../base/json-syntax.ts'
+import { stringifyJson } from '../../base/exact-json.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import { fetchPages } from '../common/http/fetch-pages.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
@@ -12,42 +12,35 @@ const CELL_CHARACTERS_MAX = 60
 
 /** Implements `job list`. */
 export async function jobList(
-  { io, json, output, http }: HttpContext,
+  { io, output, http }: HttpContext,
   queue: string,
   options: JobFilterOptions & { readonly count: number },
 ): Promise<void> {
   const filter = toJobFilter(options, io.environment.wallMs())
-  const { items, hasMore } = await fetchPages('jobs', options.count, async (page) => {
-    const params = { path: { queue }, query: { ...filter, ...page } }
-    const { data } = await http.GET('/v1/queues/{queue}/jobs', { params, parseAs: 'text' })
-    const { jobs, next } = JSON.parse(data) as JobPage
-    const paths = jobs.map((_, index) => ['jobs', index])
-    const lines = rawTexts(data, paths)
-    return { data: { next, jobs: jobs.map((job, index) => ({ ...job, line: lines[index]! })) } }
-  })
+  const { items, hasMore } = await fetchPages('jobs', options.count, (page) =>
+    http.GET('/v1/queues/{queue}/jobs', { params: { path: { queue }, query: { ...filter, ...page } } }),
+  )
   const ifAny = (title: string, field: 'name' | 'waiting_reason' | 'schedule_id') => ({
     title,
     name: true,
     isHidden: items.every((job) => job[field] === undefined),
     value: (job: ListedJob) => job[field],
   })
-  if (json) for (const { line } of items) await io.out(`${line}\n`)
-  else
-    await output.list(items, {
-      empty: 'no jobs',
-      columns: [
-        { title: 'ID', name: true, value: (job) => job.id },
-        ifAny('NAME', 'name'),
-        { title: 'STATE', name: true, value: (job) => job.state },
-        ifAny('REASON', 'waiting_reason'),
-        ifAny('SCHEDULE', 'schedule_id'),
-        { title: 'PRIORITY', numeric: true, value: (job) => job.priority },
-        { title: 'ATTEMPTS', numeric: true, value: (job) => job.attempt },
-        { title: 'ENQUEUED-AT', value: (job) => job.enqueued_at },
-        { title: 'PAYLOAD', value: (job) => shorten(rawTexts(job.line, [['payload']])[0]!) },
-        { title: 'ERROR', value: (job) => job.error && shorten(job.error) },
-      ],
-    })
+  await output.list(items, {
+    empty: 'no jobs',
+    columns: [
+      { title: 'ID', name: true, value: (job) => job.id },
+      ifAny('NAME', 'name'),
+      { title: 'STATE', name: true, value: (job) => job.state },
+      ifAny('REASON', 'waiting_reason'),
+      ifAny('SCHEDULE', 'schedule_id'),
+      { title: 'PRIORITY', numeric: true, value: (job) => job.priority },
+      { title: 'ATTEMPTS', numeric: true, value: (job) => job.attempt },
+      { title: 'ENQUEUED-AT', value: (job) => job.enqueued_at },
+      { title: 'PAYLOAD', value: (job) => shorten(stringifyJson(job.payload)) },
+      { title: 'ERROR', value: (job) => job.error && shorten(job.error) },
+    ],
+  })
   if (hasMore) output.truncated(options.count)
 }
 
@@ -58,11 +51,8 @@ export async function jobDescribe(
   ids: readonly string[],
 ): Promise<void> {
   for (const id of ids) {
-    const { data } = await http.GET('/v1/queues/{queue}/jobs/{id}', {
-      params: { path: { queue, id } },
-      parseAs: 'text',
-    })
-    await io.out(`${json ? toOneLine(data) : formatJob(data)}\n`)
+    const { data } = await http.GET('/v1/queues/{queue}/jobs/{id}', { params: { path: { queue, id } } })
+    await io.out(`${json ? stringifyJson(data) : formatJob(data)}\n`)
   }
 }
 
@@ -98,9 +88,8 @@ export async function jobErrors(
     )
 }
 
-function formatJob(text: string): string {
-  const { id, attempts, ...job } = JSON.parse(text) as Job
-  const [payload, result] = rawTexts(text, [['payload'], ['result']])
+function formatJob({ id, attempts, ...job }: Job): string {
+  const [payload, result] = [job.payload, job.result].map(stringifyJson)
   const lines = [id, ...fieldLines({ ...job, payload, result }), ...attempts.flatMap(attemptLines)]
   // Producers and workers must not be able to control the terminal.
   return lines.map(escapeControlChars).join('\n')
@@ -119,16 +108,6 @@ function fieldLines(fields: object): string[] {
     const lines = text.trimEnd().replaceAll('\t', '    ').split(/\r?\n/)
     return lines.length === 1 ? `  ${name} ${lines[0]}` : [`  ${name}`, ...lines.map((line) => `    ${line}`)]
   })
-}
-
-/** Returns the exact text of the values at `paths` in a JSON document, each as one line. */
-function rawTexts(json: string, paths: Parameters<typeof extractRawJson>[1]): string[] {
-  return extractRawJson(Buffer.from(json), paths).map((raw) => toOneLine(String(raw)))
-}
-
-/** In JSON, a line break can only be whitespace. */
-function toOneLine(json: string): string {
-  return json.replace(/[\r\n]/g, '')
 }
 
 function shorten(text: string): string {

@@ -1,3 +1,4 @@
+import { parseJson } from '../../base/exact-json.ts'
 import { recordFromJson } from '../../kafka-client/json-record.ts'
 import type { OutgoingRecord, RecordHeader } from '../../kafka-client/record.ts'
 import { CliError, usageError } from '../common/cli-error.ts'
@@ -110,9 +111,9 @@ export function parseJsonRecordLine(line: Buffer, lineNumber: number): OutgoingR
   }
   let parsed: unknown
   try {
-    parsed = JSON.parse(line.toString('utf8'))
-  } catch {
-    fail('is not valid JSON')
+    parsed = parseJson(line.toString('utf8'))
+  } catch (error) {
+    fail(error instanceof RangeError ? `is invalid: ${error.message}` : 'is not valid JSON')
   }
   return recordFromJson(parsed, fail)
 }

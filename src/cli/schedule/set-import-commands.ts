@@ -1,6 +1,7 @@
 import { InvalidArgumentError } from 'commander'
 import type { NewSchedule, Schedule } from '../../../sdk/javascript/src/generated/paths.ts'
 import type { RequestInput } from '../../../sdk/javascript/src/http-client.ts'
+import { parseOpaqueJson, stringifyJson } from '../../base/exact-json.ts'
 import { isJson } from '../../base/json-syntax.ts'
 import { nonBlankLines } from '../../base/text.ts'
 import {
@@ -137,7 +138,7 @@ function buildChanges(
       queue,
       key,
       value,
-      payload: payload && JSON.parse(payload),
+      payload: payload && parseOpaqueJson(payload),
       headers: options.header,
       name: options.name,
       priority: options.priority,
@@ -182,7 +183,7 @@ async function scheduleImport({ io, json, output, http }: HttpContext, file: str
     parseJsonLine(text, file, number),
   )
   const schedules = exported.filter((schedule) => !wasFinished(schedule))
-  const lines = schedules.map((schedule) => JSON.stringify(schedule))
+  const lines = schedules.map((schedule) => stringifyJson(schedule))
   if (schedules.length < exported.length)
     io.log(
       `skipped ${exported.length - schedules.length} of ${exported.length} schedules, because they had no further runs when they were exported`,

@@ -1,5 +1,6 @@
 import { signal } from '@preact/signals'
 import { createClient, HttpProblemError } from '../../../sdk/javascript/src/client.ts'
+import { withExactJson } from '../../base/exact-json.ts'
 
 /** The root URL of the HTTP API, including any proxy prefix, without a final slash. */
 export const API_URL = new URL('..', location.href).href.slice(0, -1)
@@ -28,7 +29,7 @@ function querySerializer(query: object): string {
 }
 
 /** The typed client of the broker that served this page. */
-export const api = createClient(API_URL, OPTIONS)
+export const api = withExactJson(createClient(API_URL, OPTIONS))
 
 /** Returns a client that sends a password or token instead of the session. */
 export function apiWithLogin(login: { username: string; password: string } | { token: string }) {

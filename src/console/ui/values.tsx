@@ -91,27 +91,6 @@ export function Code({ text, label, isJson = false }: CodeProps) {
   )
 }
 
-/** Returns the JSON text of each element of a valid array, or each member of an object. Numbers keep all digits. */
-export function splitJson(text: string): string[] {
-  let depth = 0
-  const parts = ['']
-  for (const token of text.match(JSON_TOKEN)!.slice(1, -1)) {
-    if (depth === 0 && token === ',') parts.push('')
-    else parts[parts.length - 1] += token
-    if (token === '{' || token === '[') depth++
-    else if (token === '}' || token === ']') depth--
-  }
-  return parts.filter((part) => part !== '')
-}
-
-/** Returns the JSON text of one member of a valid JSON object. Numbers keep all digits. */
-export function memberJson(text: string, name: string): string {
-  const prefix = `${JSON.stringify(name)}:`
-  return splitJson(text)
-    .find((member) => member.startsWith(prefix))!
-    .slice(prefix.length)
-}
-
 /** Splits JSON into tokens with indentation, or returns null if it is invalid. Numbers keep all digits. */
 function indentJson(text: string): string[] | null {
   try {

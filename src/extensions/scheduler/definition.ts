@@ -1,3 +1,6 @@
+import { unsharedCopy } from '../../base/bytes.ts'
+import { stringifyJson, verbatimJson } from '../../base/exact-json.ts'
+import { isDeeperThan } from '../../base/json-text.ts'
 import { parseRfc3339, TIMESTAMP_REQUIREMENT } from '../../base/rfc3339.ts'
 import {
   arrayOf,
@@ -191,22 +194,20 @@ export interface NamedSchedule {
 
 /** The maximum size of a schedule definition, serialized as JSON. */
 const DEFINITION_BYTES_MAX = 100_000
-/** The maximum number of JSON values in a payload. It bounds the time that listing schedules takes. */
-const PAYLOAD_VALUES_MAX = 1_000
 
 /**
  * Validates a schedule definition. Converts its run limit to an end time, so that the state machine never has
- * to count the runs. Stores a payload as JSON text in `target.value`, because its objects would take far more
- * memory.
+ * to count the runs. Stores a payload as JSON text in `target.value`.
  */
 export function validateSchedule(
   id: string,
   definition: ScheduleDefinition,
   zones: TimeZoneCache,
 ): NamedSchedule | ScheduleError {
-  const payloadError = validatePayload(definition.target.payload)
-  if (payloadError !== null) return new ScheduleError(`target.payload ${payloadError}`)
-  if (Buffer.byteLength(JSON.stringify(definition)) > DEFINITION_BYTES_MAX)
+  const { payload, ...target } = definition.target
+  if (isDeeperThan(payload, VALUE_DEPTH_MAX))
+    return new ScheduleError(`target.payload is nested more than ${VALUE_DEPTH_MAX} levels deep`)
+  if (Buffer.byteLength(stringifyJson(definition)) > DEFINITION_BYTES_MAX)
     return new ScheduleError(
       `the schedule definition exceeds the maximum of ${DEFINITION_BYTES_MAX} bytes of JSON`,
     )
@@ -222,22 +223,19 @@ export function validateSchedule(
     return new ScheduleError(
       'a schedule with depends_on runs after its dependencies, so its pattern must be @manually (no run times of its own)',
     )
-  const { payload, ...target } = definition.target
+  const value = payload === undefined ? undefined : unsharedCopy(stringifyJson(payload))
   return {
     id,
-    definition:
-      payload === undefined
-        ? definition
-        : { ...definition, target: { ...target, value: JSON.stringify(payload) } },
+    definition: value === undefined ? definition : { ...definition, target: { ...target, value } },
     endMs: schedule.endMs === Number.POSITIVE_INFINITY ? null : schedule.endMs,
   }
 }
 
-/** Returns a stored definition as the client sent it. See `validateSchedule`. */
+/** Returns a stored definition as the client sent it, for `stringifyJson`. See `validateSchedule`. */
 export function toSentDefinition(definition: ScheduleDefinition): ScheduleDefinition {
   const { value, ...target } = definition.target
   if (target.queue === undefined || value == null) return definition
-  return { ...definition, target: { ...target, payload: JSON.parse(value) } }
+  return { ...definition, target: { ...target, payload: verbatimJson(value) } }
 }
 
 /** Parses the run times of a definition that `validateSchedule` has accepted. */
@@ -303,20 +301,6 @@ function validateTarget(definition: ScheduleDefinition): string | null {
   return field
     ? `the schedule field ${field} requires a queue target, because other runs complete as soon as their record is written`
     : null
-}
-
-/** Returns why a parsed payload cannot be stored exactly, or null. */
-function validatePayload(payload: unknown): string | null {
-  let values = [payload]
-  for (let [depth, count] = [0, 0]; values.length > 0; depth++) {
-    count += values.length
-    if (depth > VALUE_DEPTH_MAX) return `is nested more than ${VALUE_DEPTH_MAX} levels deep`
-    if (count > PAYLOAD_VALUES_MAX) return `has more than ${PAYLOAD_VALUES_MAX} values`
-    if (values.some((value) => typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER))
-      return 'has a number beyond 2^53, which would lose precision: send it as a string'
-    values = values.flatMap((value) => (typeof value === 'object' ? Object.values(value ?? {}) : []))
-  }
-  return null
 }
 
 function validateDependsOn(id: string, dependencies: ScheduleDependencies | undefined): string | null {

@@ -13,6 +13,7 @@ import {
 } from '../../endpoint/json-schemas.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../model/formats/scheduled-webhook-records.ts'
 import { TOPIC_NAME_LENGTH_MAX } from '../../model/formats/topic-name.ts'
+import type { FilterSources } from './filter/filter-schemas.ts'
 import { RECORD_FILTER_FIELDS } from './filter/filter-schemas.ts'
 import { WEBHOOK_BODY_FORMATS, WEBHOOK_MODES } from './message/settings.ts'
 import { CIRCUIT_BREAKER_SCHEMA } from './worker/circuit-breaker.ts'
@@ -173,7 +174,7 @@ export const WEBHOOK_FIELDS = {
 } as const
 
 /** The user's configuration of a webhook: which records to deliver, where to, and how. */
-export type WebhookDefinition = FieldsOf<typeof WEBHOOK_FIELDS, 'url' | 'topics'>
+export type WebhookDefinition = FieldsOf<typeof WEBHOOK_FIELDS, 'url' | 'topics'> & FilterSources
 
 /**
  * Returns the topics that a webhook reads: its configured topics, and the internal topic through which

@@ -9,6 +9,7 @@ import {
 } from 'fastify'
 import type { Environment } from '../../base/environment.ts'
 import type { ErrorBoundary } from '../../base/error-boundary.ts'
+import { attachSources } from '../../base/exact-json.ts'
 import { hasLongKey, JSON_KEY_BYTES_MAX, parseJsonEnvelope } from '../../base/json-syntax.ts'
 import { type Steps, TimeSlice } from '../../base/time-slice.ts'
 import { ProblemError } from '../../endpoint/http-problem.ts'
@@ -257,7 +258,7 @@ function runInLaterSlice(
   })
 }
 
-/** Returns a body parser that leaves a route's `rawJsonFields` unparsed. */
+/** Returns a body parser that leaves a route's `rawJsonFields` unparsed, and keeps the text of other opaque JSON. */
 function createJsonParser(app: FastifyInstance) {
   const parseAll = app.getDefaultJsonParser('error', 'error')
   return (
@@ -274,19 +275,25 @@ function createJsonParser(app: FastifyInstance) {
       return
     }
     let value: unknown
+    let error: Error | null = null
     try {
       if (!isUtf8(body)) throw new SyntaxError('invalid UTF-8')
       if (rawJsonFields !== undefined && body.length > 0) value = parseJsonEnvelope(body, rawJsonFields)
       else if (hasLongKey(body)) throw new SyntaxError(`a key is longer than ${JSON_KEY_BYTES_MAX} bytes`)
-    } catch (error) {
-      done(httpProblemError('bad-request', `cannot parse the request body: ${(error as Error).message}`))
-      return
+      if (rawJsonFields === undefined) {
+        const text = body.toString()
+        // This parser is synchronous.
+        void parseAll(request, text, (failure, parsed) => {
+          error = failure
+          value = parsed
+        })
+        if (error === null) attachSources(value, text)
+      }
+    } catch (cause) {
+      error = httpProblemError('bad-request', `cannot parse the request body: ${(cause as Error).message}`)
     }
-    if (rawJsonFields === undefined) void parseAll(request, body.toString(), done)
-    else {
-      exchangeOf(request).rawBody = body
-      done(null, value)
-    }
+    if (rawJsonFields !== undefined) exchangeOf(request).rawBody = body
+    done(error, value)
   }
 }
 

@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto'
+import { stringifyJson } from '../../base/exact-json.ts'
 import { unorderedJsonHash } from '../../base/json-hash.ts'
 import type { RawJson } from '../../base/json-syntax.ts'
 import { compareStrings } from '../../base/page-collector.ts'
@@ -52,9 +53,7 @@ export function parseIdempotencyKey(
   // another user.
   const sender = principal === ANONYMOUS ? [] : [principal.name]
   const isRaw = rawBody !== undefined
-  const hash = createHash('sha256').update(
-    JSON.stringify([route.method, url, isRaw ? null : body, ...sender]),
-  )
+  const hash = createHash('sha256').update(stringifyJson([route.method, url, isRaw ? null : body, ...sender]))
   // A slot's retry repeats the same bytes, which are faster to hash.
   if (isRaw) hash.update(SLOT_KEY.test(key) ? rawBody : canonicalText(body ?? null, route.rawJsonFields!))
   return { key, requestHash: hash.digest('base64url') }

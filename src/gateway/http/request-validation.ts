@@ -1,4 +1,6 @@
 import { unsharedCopy } from '../../base/bytes.ts'
+import { tryOrNull } from '../../base/errors.ts'
+import { exactNumber } from '../../base/exact-json.ts'
 import { expectedDuration } from '../../base/units.ts'
 import type { HttpRoute } from '../../endpoint/http-route.ts'
 import type { JsonSchema } from '../../endpoint/json-schemas.ts'
@@ -73,7 +75,7 @@ export function emptyFilterError(
 function coerceValue(value: unknown, type: unknown): unknown {
   const text = String(Array.isArray(value) ? value.at(-1) : value)
   if ((type === 'integer' || type === 'number') && /^-?\d+(?:\.\d+)?(?:e[+-]?\d+)?$/i.test(text))
-    return Number(text)
+    return tryOrNull(() => exactNumber(text, '')) ?? text
   if (type === 'boolean' && (text === 'true' || text === 'false')) return text === 'true'
   // A service may store the value, which is a substring of a URL of up to 16 KiB.
   return unsharedCopy(text)

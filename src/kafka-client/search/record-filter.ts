@@ -1,5 +1,5 @@
+import { unescapeJson, unquoteJson } from '../../base/exact-json.ts'
 import { invalidJsonPathMessage, type JsonPath, parseJsonPath } from '../../base/json-path.ts'
-import { unquoteJson } from '../../base/json-syntax.ts'
 import { extractRecordJson } from '../../base/record-json.ts'
 import { decodeKey, type KeyEncoding } from '../../model/formats/key-encoding.ts'
 import type { ConsumedRecord } from '../record.ts'
@@ -67,12 +67,13 @@ function containingLong(pattern: Buffer): BytesFilter {
 
 /**
  * Compiles search conditions to a predicate. Returns null if there are none, or an error message if they are
- * invalid. `compile` defines the syntax of patterns. Default: substrings.
+ * invalid. `compilePattern` defines the syntax of patterns. Default: substrings.
  */
 export function createRecordFilter(
   conditions: RecordConditions,
-  compile: (pattern: string, condition: string) => BytesFilter = containing,
+  compilePattern: (pattern: string, condition: string) => BytesFilter = containing,
 ): RecordPredicate | string | null {
+  const compile = (pattern: string, condition: string) => orUnescaped(compilePattern(pattern, condition))
   const { keyEncoding = 'utf8', text, header = [], path, equals } = conditions
   const predicates: RecordPredicate[] = []
   if (conditions.key !== undefined) {
@@ -107,6 +108,13 @@ export function createRecordFilter(
   } else if (equals !== undefined)
     return `cannot compare with '${equals}': specify a JSON path, such as $.user.id`
   return predicates.length === 0 ? null : (record) => predicates.every((predicate) => predicate(record))
+}
+
+/** Extends a filter to text that JSON spells with escapes, such as `\u5c71` for `山`. */
+function orUnescaped(matches: BytesFilter): BytesFilter {
+  return (bytes) =>
+    matches(bytes) ||
+    (bytes?.includes(BACKSLASH) === true && matches(Buffer.from(unescapeJson(bytes.toString()))))
 }
 
 function jsonPredicate(path: JsonPath, equals: string | undefined): RecordPredicate {

@@ -197,6 +197,7 @@ export class ServicePort<Command, Reply, Query = never> {
   #access: ServiceAccess | null = null
   #keyring = new Keyring()
   #validateRecord: ServiceDependencies['validateRecord']
+  #featureLevel: ServiceDependencies['featureLevel']
   #isolation: Isolation | undefined
   #portalUrl: ServiceDependencies['portalUrl']
   #peerOf: ServiceDependencies['peerOf']
@@ -324,6 +325,11 @@ export class ServicePort<Command, Reply, Query = never> {
     return this.#validateRecord?.(topic, record) ?? null
   }
 
+  /** The cluster's feature level, as this broker knows it. Unlike a state machine's check, it also protects an older leader. */
+  get featureLevel(): number {
+    return this.#featureLevel?.() ?? 1
+  }
+
   /** The URL at which customers reach the webhook portal, without a final slash, or null if none is configured. */
   get portalUrl(): string | null {
     return this.#portalUrl?.() ?? null
@@ -345,6 +351,7 @@ export class ServicePort<Command, Reply, Query = never> {
         | 'sender'
         | 'keyring'
         | 'validateRecord'
+        | 'featureLevel'
         | 'portalUrl'
         | 'peerOf'
         | 'links'
@@ -362,6 +369,7 @@ export class ServicePort<Command, Reply, Query = never> {
     this.#sender = dependencies.sender ?? null
     this.#keyring = dependencies.keyring ?? this.#keyring
     this.#validateRecord = dependencies.validateRecord
+    this.#featureLevel = dependencies.featureLevel
     this.#isolation = dependencies.isolation
     this.#portalUrl = dependencies.portalUrl
     this.#peerOf = dependencies.peerOf
@@ -391,6 +399,7 @@ export interface RoutePort<Command, Reply, Query = never>
     | 'sender'
     | 'keyring'
     | 'validateRecord'
+    | 'featureLevel'
     | 'portalUrl'
     | 'peerOf'
     | 'links'

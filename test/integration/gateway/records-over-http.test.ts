@@ -162,13 +162,6 @@ describe('a records request', () => {
   })
 
   it.each([
-    [
-      'an unsafe integer',
-      '12345678901234567890',
-      /number in 'value' that is too large to store exactly: send the JSON as a string/,
-    ],
-    ['a nested unsafe integer', '{"wei":[1234567890123456789012]}', /too large to store exactly/],
-    ['an infinite number', '{"a":1e999}', /too large to store exactly/],
     ['50,000 arrays', '['.repeat(50_000) + ']'.repeat(50_000), /nested too deeply/],
     ['__proto__', '{"__proto__":1}', /not valid JSON, or contains the forbidden key __proto__/],
   ])('with JSON that cannot be stored exactly is rejected: %s', async (_label, json, detail) => {

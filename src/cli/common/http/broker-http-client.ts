@@ -10,6 +10,7 @@ import {
 } from '../../../../sdk/javascript/src/transport/endpoint.ts'
 import type { MillraceOptions } from '../../../../sdk/javascript/src/transport/options.ts'
 import { type ExchangeOptions, Transport } from '../../../../sdk/javascript/src/transport/transport.ts'
+import { withExactJson } from '../../../base/exact-json.ts'
 import { sleep } from '../../../base/timing.ts'
 import { SecurityError } from '../../../kafka-client/client-error.ts'
 import { formatAddress, parseBootstrap } from '../../../kafka-client/connection/address.ts'
@@ -259,7 +260,7 @@ export class BrokerHttpClient implements HttpClient {
       return this.#send({ method, target: pathname + search, headers, body, sink, signals })
     }
     // The transport ignores this placeholder host.
-    return createClient('http://broker', { fetch })
+    return withExactJson(createClient('http://broker', { fetch }))
   }
 
   /** Throws unless the status is 2xx, and the body is JSON or was streamed. */

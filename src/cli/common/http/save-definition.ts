@@ -1,4 +1,5 @@
 import type { RequestInput } from '../../../../sdk/javascript/src/http-client.ts'
+import { jsonMembers, parseJson, stringifyJson } from '../../../base/exact-json.ts'
 import { mergeSettings } from '../../../endpoint/merge-settings.ts'
 import { CliError, EXIT_USAGE, usageError } from '../cli-error.ts'
 import type { CliCommand } from '../command-runner.ts'
@@ -57,14 +58,18 @@ export async function saveDefinition<Definition, Result>(
   { unset = [], replace, file }: DefinitionOptions,
   resource: Resource<Definition, Result>,
 ): Promise<Result> {
-  const write = (base: Fields, precondition: Precondition) => {
-    for (const path of READ_ONLY_FIELDS) removeField(base, path)
-    for (const path of unset)
-      if (!removeField(base, path))
+  const write = (settings: object, precondition: Precondition) => {
+    const without = (json: string, path: string) => withoutField(json, path) ?? json
+    let json = READ_ONLY_FIELDS.reduce(without, stringifyJson(settings))
+    for (const path of unset) {
+      const rest = withoutField(json, path)
+      if (rest === null)
         throw usageError(
-          `cannot unset ${path}, because it is not set; the settings are: ${settingPaths(base).join(', ') || 'none'}`,
+          `cannot unset ${path}, because it is not set; the settings are: ${settingPaths(JSON.parse(json)).join(', ') || 'none'}`,
         )
-    for (const path of resource.superseded ?? []) removeField(base, path)
+      json = rest
+    }
+    const base = parseJson((resource.superseded ?? []).reduce(without, json)) as Fields
     const changes = resource.changes(base as Partial<Definition>)
     return resource.write(mergeSettings(base, changes as Fields) as Definition, precondition)
   }
@@ -95,12 +100,17 @@ function settingPaths(fields: Fields): string[] {
   })
 }
 
-/** Deletes the field at a dotted path, and returns whether it existed. */
-function removeField(fields: unknown, path: string): boolean {
-  if (typeof fields !== 'object' || fields === null || Array.isArray(fields)) return false
-  if (Object.hasOwn(fields, path)) return Reflect.deleteProperty(fields, path)
-  const [name, ...rest] = path.split('.') as [string, ...string[]]
-  return Object.hasOwn(fields, name) && removeField(Reflect.get(fields, name), rest.join('.'))
+/** Removes the field at a dotted path from JSON text, which keeps the rest of a payload exact. Null if it is missing. */
+function withoutField(json: string, path: string): string | null {
+  if (!json.startsWith('{')) return null
+  const members = jsonMembers(json)
+  if (!members.delete(path)) {
+    const [name, ...rest] = path.split('.') as [string, ...string[]]
+    const inner = withoutField(members.get(name) ?? '', rest.join('.'))
+    if (inner === null) return null
+    members.set(name, inner)
+  }
+  return `{${Array.from(members, ([name, text]) => `${JSON.stringify(name)}:${text}`).join()}}`
 }
 
 function readDefinitionFile(file: string): Fields {

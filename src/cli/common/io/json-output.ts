@@ -1,3 +1,5 @@
+import { stringifyJson } from '../../../base/exact-json.ts'
+
 /** The names of the fields of `Value` that are not in snake_case. The keys of a `Record` are data, and pass. */
 export type MisnamedFields<Value> = 0 extends 1 & Value
   ? never
@@ -21,7 +23,7 @@ export type SnakeCaseOnly<Value> = unknown extends Value
 
 /** Serializes a command's JSON output, without a newline. A field that is not in snake_case does not compile. */
 export function formatJson<Value>(value: Value & SnakeCaseOnly<Value>): string {
-  return JSON.stringify(value)
+  return stringifyJson(value)
 }
 
 type SnakeCaseName<Name> = Name extends `${infer First}${infer Rest}`

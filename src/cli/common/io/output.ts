@@ -1,3 +1,4 @@
+import { stringifyJson } from '../../../base/exact-json.ts'
 import { formatCount } from './format-quantities.ts'
 import type { Io } from './io.ts'
 import { formatJson, type SnakeCaseOnly } from './json-output.ts'
@@ -62,7 +63,7 @@ export class Output {
     { empty, toJson, columns, hasMore }: ListFormat<Item> & { readonly toJson?: (item: Item) => unknown },
   ): Promise<void> {
     if (this.#isJson)
-      for (const item of items) await this.#io.out(`${JSON.stringify(toJson?.(item) ?? item)}\n`)
+      for (const item of items) await this.#io.out(`${stringifyJson(toJson?.(item) ?? item)}\n`)
     else if (items.length > 0) await this.#io.out(this.formatTable(items, columns))
     else if (empty !== undefined) this.#io.log(empty)
     if (hasMore) this.truncated(items.length)
@@ -92,7 +93,7 @@ export class Output {
 /** Returns a heading followed by one indented line per field. Values other than strings appear as JSON. */
 export function formatFields(heading: string, fields: object): string {
   const lines = Object.entries(fields).map(
-    ([name, value]) => `  ${name} ${typeof value === 'string' ? value : JSON.stringify(value)}`,
+    ([name, value]) => `  ${name} ${typeof value === 'string' ? value : stringifyJson(value)}`,
   )
   return [heading, ...lines].join('\n')
 }

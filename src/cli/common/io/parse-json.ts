@@ -1,4 +1,5 @@
 import { messageOf } from '../../../base/errors.ts'
+import { parseJson } from '../../../base/exact-json.ts'
 import { LINE_END } from '../../../base/text.ts'
 import { CliError } from '../cli-error.ts'
 
@@ -11,8 +12,9 @@ const UNEXPECTED_TOKEN = /is not valid JSON$/
  */
 export function parseJsonFile(text: string, path: string, firstLine = 1): unknown {
   try {
-    return JSON.parse(text)
+    return parseJson(text)
   } catch (error) {
+    if (error instanceof RangeError) throw new CliError(`cannot read ${path}: ${error.message}`)
     const lines = text.slice(0, errorPosition(text, messageOf(error))).split(LINE_END)
     throw new CliError(
       `${path} is not valid JSON: syntax error at line ${firstLine + lines.length - 1}, column ${lines.at(-1)!.length + 1}`,

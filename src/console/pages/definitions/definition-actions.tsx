@@ -1,3 +1,4 @@
+import { stringifyJson } from '../../../base/exact-json.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand, shellQuote } from '../../lib/cli-command.ts'
 import { confirmationOf, formatCount } from '../../lib/format.ts'
@@ -20,7 +21,7 @@ const EFFECTS = {
 
 /** Returns a shell pipeline that passes a definition to `command` as standard input. */
 export function pipeJson(definition: object, command: string): string {
-  return `printf %s ${shellQuote(JSON.stringify(definition))} | ${command}`
+  return `printf %s ${shellQuote(stringifyJson(definition))} | ${command}`
 }
 
 interface ChangeProps {

@@ -1,3 +1,4 @@
+import { parseOpaqueJson, stringifyJson } from '../../../base/exact-json.ts'
 import { exactDuration, parseDuration } from '../../../base/units.ts'
 import type { Form } from '../../ui/action.tsx'
 import { SelectField, TextField, TimeField } from '../../ui/fields.tsx'
@@ -44,20 +45,13 @@ export interface Field {
 export type FieldRows = readonly (readonly Field[])[]
 
 export const TEXT: Codec = { format: String, parse: String }
-export const JSON_VALUE: Codec = {
-  format: JSON.stringify,
-  parse: (text) =>
-    JSON.parse(text, (_, value) => {
-      if (typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER)
-        throw new Error(`A number above ${Number.MAX_SAFE_INTEGER} would be rounded.`)
-      return value
-    }),
-}
+export const JSON_VALUE: Codec = { format: stringifyJson, parse: parseOpaqueJson }
 
 export const NUMBER: Codec = {
   format: String,
   parse(text) {
     if (!Number.isFinite(Number(text))) throw new Error(`"${text}" is not a number.`)
+    if (Math.abs(Number(text)) > Number.MAX_SAFE_INTEGER) throw new Error(`${text} is too large to be exact.`)
     return Number(text)
   },
 }

@@ -12,6 +12,7 @@ import {
   type Field,
   Fields,
   flagsOf,
+  JSON_VALUE,
   NUMBER,
   type Texts,
   textsOf,
@@ -21,7 +22,7 @@ import { JOB_STATES } from './job-status.tsx'
 const PAYLOAD: Field = {
   path: 'payload',
   label: 'Payload',
-  codec: { format: JSON.stringify, parse: JSON.parse },
+  codec: JSON_VALUE,
   rows: 6,
   required: true,
   hint: 'Any JSON value.',
@@ -57,9 +58,6 @@ export function EnqueueJob({ queue }: { readonly queue: string }) {
         api.POST('/v1/queues/{queue}/jobs', {
           params: { path: { queue }, header },
           body: build(texts),
-          // Sends the payload as it was typed, because parsing has rounded its 64-bit integers.
-          bodySerializer: ({ payload: _, ...options }) =>
-            `{"payload":${texts['payload']},${JSON.stringify({ priority: 0, ...options }).slice(1)}`,
         })
       }
       success="Job enqueued"

@@ -1,5 +1,6 @@
 import { X } from 'lucide'
-import type { JobErrorGroup, JobPage, ListedJob } from '../../../../sdk/javascript/src/generated/paths.ts'
+import type { JobErrorGroup, ListedJob } from '../../../../sdk/javascript/src/generated/paths.ts'
+import { stringifyJson } from '../../../base/exact-json.ts'
 import { api } from '../../lib/api.ts'
 import { formatCount, formatNumber } from '../../lib/format.ts'
 import { bindParameter, href, parameter, setParameters } from '../../lib/router.ts'
@@ -9,7 +10,7 @@ import { Icon } from '../../ui/icon.tsx'
 import { Card } from '../../ui/layout.tsx'
 import { Empty, Notice } from '../../ui/status.tsx'
 import { type Column, LoadedTable, listParameters, PagedTable } from '../../ui/table.tsx'
-import { memberJson, splitJson, Time } from '../../ui/values.tsx'
+import { Time } from '../../ui/values.tsx'
 import { BulkJobChange, type JobFilter } from './bulk-job-change.tsx'
 import { CHANGE_NAMES, JobChanges } from './job-actions.tsx'
 import { JOB_STATES, JobStatus, NO_NAME, STATE_LABELS } from './job-status.tsx'
@@ -259,10 +260,10 @@ async function findJobs(
   do {
     const query: JobFilter & typeof page = { ...filter, cursor: next, limit: page.limit - jobs.length }
     const params = { path: { queue }, query }
-    const { data: text } = await api.GET('/v1/queues/{queue}/jobs', { params, parseAs: 'text', signal })
-    for (const job of splitJson(memberJson(text, 'jobs')))
-      jobs.push({ ...JSON.parse(job), payload: memberJson(job, 'payload').slice(0, PREVIEW_LENGTH) })
-    next = (JSON.parse(text) as JobPage).next
+    const { data } = await api.GET('/v1/queues/{queue}/jobs', { params, signal })
+    for (const job of data.jobs)
+      jobs.push({ ...job, payload: stringifyJson(job.payload).slice(0, PREVIEW_LENGTH) })
+    next = data.next
   } while (next !== null && jobs.length < page.limit && performance.now() < endMs)
   return { filter, jobs, next }
 }

@@ -1,4 +1,5 @@
 import type { Job, JobAttempt } from '../../../../sdk/javascript/src/generated/paths.ts'
+import { stringifyJson } from '../../../base/exact-json.ts'
 import { api } from '../../lib/api.ts'
 import { formatDuration } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
@@ -6,7 +7,7 @@ import { useQuery } from '../../lib/use-query.ts'
 import { Card, Page, Properties } from '../../ui/layout.tsx'
 import { Badge, Loaded, Notice } from '../../ui/status.tsx'
 import { Table } from '../../ui/table.tsx'
-import { Code, memberJson, Time } from '../../ui/values.tsx'
+import { Code, Time } from '../../ui/values.tsx'
 import { JobChanges } from './job-actions.tsx'
 import { JobStatus, WAITING_REASONS } from './job-status.tsx'
 
@@ -19,17 +20,14 @@ const OUTCOMES = {
   cancelled: ['Cancelled', 'neutral'],
 } as const
 
-/** Loads a job, with its payload and result as JSON text. */
-async function load(queue: string, id: string, signal: AbortSignal) {
-  const params = { path: { queue, id } }
-  const { data: text } = await api.GET('/v1/queues/{queue}/jobs/{id}', { params, parseAs: 'text', signal })
-  const job = JSON.parse(text) as Job
-  return { data: { ...job, payload: memberJson(text, 'payload'), result: memberJson(text, 'result') } }
-}
-
 /** The page of one job, with its payload, attempts and outcome. */
 export function JobPage({ queue, id }: { readonly queue: string; readonly id: string }) {
-  const query = useQuery([queue, id], (signal) => load(queue, id, signal), { refreshMs: 2_000 })
+  const params = { path: { queue, id } }
+  const query = useQuery(
+    [queue, id],
+    (signal) => api.GET('/v1/queues/{queue}/jobs/{id}', { params, signal }),
+    { refreshMs: 2_000 },
+  )
   return (
     <Page
       title={`Job ${id}`}
@@ -56,11 +54,11 @@ export function JobPage({ queue, id }: { readonly queue: string; readonly id: st
             )}
             <div class="columns">
               <Card title="Payload">
-                <Code label="payload" text={job.payload} isJson />
+                <Code label="payload" text={stringifyJson(job.payload)} isJson />
               </Card>
               {job.state === 'completed' && !job.error && (
                 <Card title="Result">
-                  <Code label="result" text={job.result} isJson />
+                  <Code label="result" text={stringifyJson(job.result)} isJson />
                 </Card>
               )}
             </div>

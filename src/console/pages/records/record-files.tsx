@@ -1,5 +1,6 @@
 import { useEffect, useState } from 'preact/hooks'
 import { HttpProblemError, type StoredRecord } from '../../../../sdk/javascript/src/client.ts'
+import { parseJson } from '../../../base/exact-json.ts'
 import { decodeText, nonBlankLines } from '../../../base/text.ts'
 import { api, errorMessage, isTemporary } from '../../lib/api.ts'
 import type { IdempotencyHeader } from '../../lib/bulk.ts'
@@ -206,9 +207,12 @@ async function importFile(
       length = line.length
     }
     try {
-      batches.at(-1)!.push({ ...JSON.parse(line), ...(partition && { partition: Number(partition) }) })
-    } catch {
-      throw new Error(`Line ${number} is not valid JSON. No records were imported.`)
+      batches
+        .at(-1)!
+        .push({ ...(parseJson(line) as StoredRecord), ...(partition && { partition: Number(partition) }) })
+    } catch (error) {
+      const reason = error instanceof RangeError ? `invalid: ${error.message}` : 'not valid JSON'
+      throw new Error(`Line ${number} is ${reason}. No records were imported.`)
     }
   }
   if (batches.length === 0) throw new Error('The file has no records.')

@@ -1,5 +1,5 @@
 import { sumBy } from '../../../base/collections.ts'
-import { hasLongKey } from '../../../base/json-syntax.ts'
+import { unescapeJson } from '../../../base/exact-json.ts'
 import { parseRfc3339, TIMESTAMP_REQUIREMENT } from '../../../base/rfc3339.ts'
 import { defineRoute } from '../../../endpoint/define-route.ts'
 import { failWith } from '../../../endpoint/http-problem.ts'
@@ -270,9 +270,7 @@ function containsText({ payload, last }: StoredJob, text: string): boolean {
   return parts.some((part) => part?.toLowerCase().includes(lowerCase))
 }
 
-/** Returns JSON text, and the same without optional escapes, which some serializers use for all non-ASCII text. */
+/** Returns JSON text, and the same with its escapes decoded. */
 function spellingsOf(json: string): string[] {
-  return /\\[u/]/.test(json) && !hasLongKey(Buffer.from(json))
-    ? [json, JSON.stringify(JSON.parse(json))]
-    : [json]
+  return json.includes('\\') ? [json, unescapeJson(json)] : [json]
 }

@@ -27,6 +27,7 @@ function locksOf(
     credentialIdOf: () => undefined,
     sourceTopics: null,
     validateRecord: () => null,
+    featureLevel: 1,
     portalUrl: null,
     links: NO_LINKS,
     sender: null,

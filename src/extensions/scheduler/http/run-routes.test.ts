@@ -71,8 +71,7 @@ it.each([
   [{ queue: 'typo' }, 409, 'queue typo does not exist'],
   [{ queue: 'reports', value: 'text' }, 400, 'use target.payload'],
   [{ topic: 'runs', payload: 1 }, 400, 'requires a queue target'],
-  [{ queue: 'reports', payload: { id: 2 ** 60 } }, 400, 'send it as a string'],
-  [{ queue: 'reports', payload: Array(1_000).fill(0) }, 400, 'more than 1000 values'],
+  [{ queue: 'reports', payload: JSON.parse('['.repeat(129) + ']'.repeat(129)) }, 400, 'levels deep'],
 ])('a schedule is rejected for its target (%#)', async (target, status, text) => {
   expect(await request('PUT', '/schedules/invalid', { pattern: '@manually', target })).toMatchObject({
     status,

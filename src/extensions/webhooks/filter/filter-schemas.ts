@@ -72,6 +72,12 @@ export const FILTER_CONDITION_SCHEMA = exactObject('WebhookCondition', {
 export const TENANT_HEADER = 'tenant'
 export const TENANT_SCHEMA = definitionName('tenant')
 
+/** The JSON text of `filter` and `projection` in a stored definition. See filter-source.ts. */
+export interface FilterSources {
+  readonly filter_source?: string
+  readonly projection_source?: string
+}
+
 /** The schemas of the webhook settings that select records and project their fields. */
 export const RECORD_FILTER_FIELDS = {
   tenant: {

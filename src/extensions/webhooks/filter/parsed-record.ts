@@ -1,3 +1,4 @@
+import { parseNumbersAsText } from '../../../base/exact-json.ts'
 import { type ParsedJson, parseRecordJson } from '../../../base/record-json.ts'
 import { headerText } from '../../../protocol/record-fields.ts'
 import type { DecodedRecord, RecordHeader } from '../../../protocol/records.ts'
@@ -8,6 +9,7 @@ export class ParsedRecord {
   readonly #headers: readonly RecordHeader[]
   readonly #headerCache = new Map<string, string | undefined>()
   #parsed: ParsedJson | null | undefined
+  #numberTexts: unknown
   #eventType: string | null | undefined
 
   /** Retains the headers and the value without copying them. */
@@ -20,6 +22,12 @@ export class ParsedRecord {
   get json(): unknown {
     if (this.#parsed === undefined) this.#parsed = parseRecordJson(this.value)
     return this.#parsed?.json
+  }
+
+  /** `json` with the source text of each number in its place. */
+  get numberTexts(): unknown {
+    if (this.json !== undefined) this.#numberTexts ??= parseNumbersAsText(this.#parsed!.text)
+    return this.#numberTexts
   }
 
   /**

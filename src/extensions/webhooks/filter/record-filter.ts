@@ -1,9 +1,15 @@
+import { compareNumbers, decimalParts, jsonMembers, parseNumbersAsText } from '../../../base/exact-json.ts'
 import { invalidJsonPathMessage, type JsonPath, parseJsonPath, valueAt } from '../../../base/json-path.ts'
 import { extractRecordJson } from '../../../base/record-json.ts'
 import type { FieldsOf, JsonOf } from '../../../endpoint/json-schemas.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../../model/formats/scheduled-webhook-records.ts'
 import type { SourceRecord } from '../../../state-machine/service/service-machine.ts'
-import { FILTER_CONDITION_SCHEMA, type RECORD_FILTER_FIELDS, TENANT_HEADER } from './filter-schemas.ts'
+import {
+  FILTER_CONDITION_SCHEMA,
+  type FilterSources,
+  type RECORD_FILTER_FIELDS,
+  TENANT_HEADER,
+} from './filter-schemas.ts'
 import { ParsedRecord } from './parsed-record.ts'
 import { excludesTenants } from './tenant-scope.ts'
 
@@ -11,7 +17,7 @@ import { excludesTenants } from './tenant-scope.ts'
  * Selects the records that a webhook receives and the fields that are sent. Default: all records, unchanged.
  * The schema is `RECORD_FILTER_FIELDS`.
  */
-export type RecordFilterSettings = FieldsOf<typeof RECORD_FILTER_FIELDS>
+export type RecordFilterSettings = FieldsOf<typeof RECORD_FILTER_FIELDS> & FilterSources
 
 /** The maximum number of header values under which one webhook is indexed. */
 const INDEXED_VALUES_MAX = 100
@@ -67,10 +73,12 @@ export class RecordFilter {
    * they are invalid.
    */
   static compile(settings: RecordFilterSettings): RecordFilter | string {
-    const { event_types: types, filter = [], projection } = settings
+    const { event_types: types, filter_source: source, projection } = settings
+    const texts = parseNumbersAsText(source ?? '[]') as OperandTexts[]
+    const filter = (settings.filter ?? []).map((condition, index) => withHeaderTexts(condition, texts[index]))
     const predicates: RecordPredicate[] = []
-    for (const condition of filter) {
-      const predicate = compileCondition(condition)
+    for (const [index, condition] of filter.entries()) {
+      const predicate = compileCondition(condition, texts[index])
       if (typeof predicate === 'string') return predicate
       predicates.push(predicate)
     }
@@ -80,7 +88,7 @@ export class RecordFilter {
         return `invalid event type '${invalidType}' in the webhook filter: use * alone or after the last dot, as in invoice.*`
       if (!types.includes('*')) predicates.push(eventTypePredicate(types))
     }
-    const compiled = projection === undefined ? null : compileProjection(projection)
+    const compiled = projection === undefined ? null : compileProjection(settings)
     return typeof compiled === 'string'
       ? compiled
       : new RecordFilter(settings, predicates, headerKeyOf(filter), compiled)
@@ -138,10 +146,14 @@ function headerKeyOf(filter: readonly FilterCondition[]): HeaderKey | null {
   return key
 }
 
-function compileProjection(projection: Readonly<Record<string, string>>): Projection | string {
+function compileProjection({
+  projection,
+  projection_source: source,
+}: RecordFilterSettings): Projection | string {
   const names: string[] = []
   const paths: JsonPath[] = []
-  for (const [name, path] of Object.entries(projection)) {
+  for (const name of jsonMembers(source ?? JSON.stringify(projection)).keys()) {
+    const path = projection![name]!
     const parts = parseJsonPath(path)
     if (parts === null) return invalidJsonPathMessage(path)
     names.push(JSON.stringify(name))
@@ -161,49 +173,87 @@ export type FilterCondition = JsonOf<typeof FILTER_CONDITION_SCHEMA>
 const CONDITION_FIELDS = new Set(Object.keys(FILTER_CONDITION_SCHEMA.properties))
 
 /** Tests a header string or JSON value. The argument is undefined if the header or field is missing. */
-type ValuePredicate = (value: unknown) => boolean
+type ValuePredicate = (value: unknown, record: ParsedRecord) => boolean
+
+/** The source text of a condition's operands. Without it, numbers are compared as doubles. */
+interface OperandTexts {
+  readonly in?: readonly string[]
+  readonly not_in?: readonly string[]
+  readonly at_least?: string
+  readonly at_most?: string
+}
+
+/** Header values are strings, so the operands that they must equal are converted to strings too. */
+function withHeaderTexts(condition: FilterCondition, texts: OperandTexts = {}): FilterCondition {
+  if (condition.header === undefined) return condition
+  const convert = (operator: 'in' | 'not_in') =>
+    condition[operator] && {
+      [operator]: condition[operator].map((value, index) =>
+        String(
+          (typeof value === 'number' && !Number.isSafeInteger(value) && texts[operator]?.[index]) || value,
+        ),
+      ),
+    }
+  return { ...condition, ...convert('in'), ...convert('not_in') }
+}
 
 /**
  * Compiles a filter condition to a record predicate. Returns an error message if the condition is invalid.
  */
-function compileCondition(condition: FilterCondition): RecordPredicate | string {
+function compileCondition(condition: FilterCondition, texts: OperandTexts = {}): RecordPredicate | string {
   const { header, path } = condition
   if ((header === undefined) === (path === undefined))
     return 'a webhook filter condition must have exactly one of header and path'
   // A newer version may add operators. Ignoring one would deliver records that should be filtered out.
   const unknown = Object.keys(condition).find((name) => !CONDITION_FIELDS.has(name))
   if (unknown !== undefined) return `unknown field ${unknown} in a webhook filter condition`
-  const predicates = compileOperators(condition)
+  const parts = parseJsonPath(path ?? '$')
+  if (parts === null) return invalidJsonPathMessage(path!)
+  const predicates = compileOperators(
+    condition,
+    texts,
+    (record) => valueAt(record.numberTexts, parts) as string,
+  )
   if (predicates.length === 0)
     return `the webhook filter condition on ${header ?? path} has no operator: add in, not_in, exists, prefix, at_least or at_most`
-  if (header !== undefined) return (record) => matchesAll(predicates, record.header(header))
-  const parts = parseJsonPath(path!)
-  if (parts === null) return invalidJsonPathMessage(path!)
-  return ({ json }) => json !== undefined && matchesAll(predicates, valueAt(json, parts))
+  if (header !== undefined) return (record) => matchesAll(predicates, record.header(header), record)
+  return (record) => record.json !== undefined && matchesAll(predicates, valueAt(record.json, parts), record)
 }
 
-function matchesAll(predicates: readonly ValuePredicate[], value: unknown): boolean {
-  return predicates.every((predicate) => predicate(value))
+function matchesAll(predicates: readonly ValuePredicate[], value: unknown, record: ParsedRecord): boolean {
+  return predicates.every((predicate) => predicate(value, record))
 }
 
-function compileOperators(condition: FilterCondition): ValuePredicate[] {
-  const { header, exists, prefix, at_least: min, at_most: max } = condition
-  // Header values are strings, so the operands are converted to strings too.
-  const setOf = (values: readonly JsonScalar[]): ReadonlySet<unknown> =>
-    new Set(header === undefined ? values : values.map(String))
-  const predicates: ValuePredicate[] = []
-  if (condition.in !== undefined) {
-    const included = setOf(condition.in)
-    predicates.push((value) => included.has(value))
+/** Compares doubles first. Only if they are equal, it calls `textOf` for the digits of the record's number. */
+function compileOperators(
+  condition: FilterCondition,
+  texts: OperandTexts,
+  textOf: (record: ParsedRecord) => string,
+): ValuePredicate[] {
+  const { exists, prefix, at_least: min, at_most: max } = condition
+  const isOneOf = (values: readonly JsonScalar[], sources?: readonly string[]): ValuePredicate => {
+    const set = new Set<unknown>(values)
+    if (sources === undefined) return (value) => set.has(value)
+    const keyOf = (text: string) => decimalParts(text).join()
+    const numbers = new Set(sources.filter((_, index) => typeof values[index] === 'number').map(keyOf))
+    return (value, record) =>
+      set.has(value) && (typeof value !== 'number' || numbers.has(keyOf(textOf(record))))
   }
+  const compare = (value: unknown, record: ParsedRecord, bound: number, source?: string): number => {
+    const difference = toNumber(value) - bound
+    if (difference !== 0 || source === undefined) return difference
+    return compareNumbers(typeof value === 'string' ? value : textOf(record), source)
+  }
+  const predicates: ValuePredicate[] = []
+  if (condition.in !== undefined) predicates.push(isOneOf(condition.in, texts.in))
   if (condition.not_in !== undefined) {
-    const excluded = setOf(condition.not_in)
-    predicates.push((value) => !excluded.has(value))
+    const isExcluded = isOneOf(condition.not_in, texts.not_in)
+    predicates.push((value, record) => !isExcluded(value, record))
   }
   if (exists !== undefined) predicates.push((value) => (value !== undefined) === exists)
   if (prefix !== undefined) predicates.push((value) => typeof value === 'string' && value.startsWith(prefix))
-  if (min !== undefined) predicates.push((value) => toNumber(value) >= min)
-  if (max !== undefined) predicates.push((value) => toNumber(value) <= max)
+  if (min !== undefined) predicates.push((value, record) => compare(value, record, min, texts.at_least) >= 0)
+  if (max !== undefined) predicates.push((value, record) => compare(value, record, max, texts.at_most) <= 0)
   return predicates
 }
 

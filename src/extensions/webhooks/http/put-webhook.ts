@@ -11,6 +11,7 @@ import {
   restoreRedactedCredentials,
 } from '../credentials.ts'
 import type { WebhookDefinition } from '../definition.ts'
+import { toStoredSources } from '../filter/filter-source.ts'
 import { toStoredScope } from '../filter/tenant-scope.ts'
 import { formatSigningSecret, validateSigningSecret } from '../message/signing-secret.ts'
 import { putWebhookPermission, webhookOwnerPermissions } from '../permissions.ts'
@@ -69,7 +70,12 @@ export async function saveWebhook(
   if (isRejected(existing)) throw notReady(existing)
   const previous = existing.kind === 'webhook' ? existing.state.webhook : null
   const { cipher } = webhooks
-  const checked = resolveInput(input, previous, cipher)
+  // The portal passes settings that are already in their stored form.
+  const stored =
+    options.asTenant === undefined
+      ? toStoredSources(input, webhooks.port.featureLevel, previous?.definition)
+      : input
+  const checked = resolveInput(stored, previous, cipher)
   const { secret } = checked
   let { definition } = checked
   const error = await sender.validateUrl(definition.url, definition.tenant !== undefined)

@@ -1,4 +1,5 @@
 import { calendarMs } from '../../../base/environment.ts'
+import { stringifyJson } from '../../../base/exact-json.ts'
 import type { Validated } from '../../../endpoint/json-schemas.ts'
 import { redactingSender } from '../credentials.ts'
 import { RecordFilter } from '../filter/record-filter.ts'
@@ -53,7 +54,7 @@ export async function sendTestEvent(
 
 /** Applies the webhook's field projection to a test body, as for a real record value. */
 function applyProjection({ definition }: Webhook, body: unknown): Buffer | null {
-  const value = Buffer.from(typeof body === 'string' ? body : JSON.stringify(body))
+  const value = Buffer.from(typeof body === 'string' ? body : stringifyJson(body))
   const filter = RecordFilter.compile(definition)
   return typeof filter === 'string' ? value : filter.project(value)
 }

@@ -1,6 +1,7 @@
 import type { JsonOf } from '../../../endpoint/json-schemas.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
 import { mapCredentials, REDACTED } from '../credentials.ts'
+import { toSentSources } from '../filter/filter-source.ts'
 import { toSentScope } from '../filter/tenant-scope.ts'
 import { publicKeyOf } from '../message/signatures.ts'
 import type { WebhookState } from '../state/commands.ts'
@@ -39,7 +40,7 @@ export function webhookJson(
 ): JsonOf<typeof WEBHOOK_SCHEMA> {
   const { id, secrets, pause, failingSinceMs, missed } = webhook
   const secret = newSecret === undefined ? null : cipher.decryptSecret(id, newSecret)
-  const definition = mapCredentials(toSentScope(webhook.definition), () => REDACTED)
+  const definition = mapCredentials(toSentSources(toSentScope(webhook.definition)), () => REDACTED)
   const { key: _, ...tls } = definition.tls ?? {}
   const blockedReason = denial !== undefined ? 'unauthorized' : isUndecryptable ? 'secrets_unavailable' : null
   return {

@@ -50,6 +50,8 @@ export interface ServiceInstanceOptions<Command, Event, Reply, Query> {
   readonly sourceTopics?: SourceTopics
   readonly sender?: HttpSender
   readonly keyring?: Keyring
+  /** See `ServicePort.featureLevel`. */
+  readonly featureLevel?: () => number
   /** See `ServicePort.validateRecord`. */
   readonly validateRecord?: (topic: string, record: EffectRecord) => string | null
   /** See `WorkerContext.isErased`. */
