@@ -487,6 +487,7 @@ export const EDGES: readonly Edge[] = [
     files: [
       'src/extensions/webhooks/message/signatures.ts',
       'src/extensions/webhooks/portal/link-token.ts',
+      'src/extensions/webhooks/portal/portal-routes.ts',
       'src/extensions/webhooks/validate-webhook.ts',
       'src/extensions/webhooks/worker/broker-headers.ts',
     ],
