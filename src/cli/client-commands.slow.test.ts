@@ -378,12 +378,22 @@ describe('group reset-offsets and delete', () => {
     await cli('produce reset --partition 0', ['0\n1\n2\n3\n4\n'])
     await cli('consume reset --group r --exit-at-end')
     const planned = await cli('group reset-offsets r --to beginning')
-    expect(planned.lines[1]).toBe('reset          0          5    0    5    5')
+    expect(planned.lines[1]).toBe('reset          0          5    0    5    5       -5')
     expect(planned.notes).toEqual(['dry run: pass --execute to reset the offsets'])
     expect(
       jsonOf(await cli('group reset-offsets r --shift-by -2 --topic reset --partition 0 --execute --json')),
     ).toEqual([
-      { group: 'r', topic: 'reset', partition: 0, before: 5, after: 3, end: 5, lag: 2, executed: true },
+      {
+        group: 'r',
+        topic: 'reset',
+        partition: 0,
+        before: 5,
+        after: 3,
+        end: 5,
+        lag: 2,
+        skipped: -2,
+        executed: true,
+      },
     ])
     expect((await cli('consume reset --group r --exit-at-end')).lines).toEqual(['3', '4'])
     await cli('group reset-offsets r --to 99 --execute')

@@ -77,7 +77,7 @@ test('diagnoses an active group, and resets it once its consumer has left', asyn
   await ui.click(groupId)
   await seeLater('payments [0] is stuck at offset 3')
   expect(await ui.page.getByText('View the next record').getAttribute('href')).toBe(
-    '#/topics/payments/records/0/3',
+    '#/topics/payments/records/0/3?next=1',
   )
   await commitOffsets(kafka, groupId, [{ topic, partition: 0, offset: 4 }], member.committer)
   await seeLater('The group is catching up')

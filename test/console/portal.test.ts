@@ -288,7 +288,7 @@ test("the portal, the console and the CLI find all of a tenant's deliveries of a
   for (const ui of [portal, await open(httpUrl, 'webhooks/acme?tab=attempts')]) {
     const held = new Promise<Route>((resolve) => void ui.page.route(/cursor=/, resolve, { times: 1 }))
     await ui.fill({ 'Find by message ID': id }, ui.page)
-    await ui.see('Searching older attempts')
+    await ui.see('Searching…')
     expect(await ui.page.getByText('No attempts match').count()).toBe(0)
     await (await held).continue()
     await ui.see('oldest')

@@ -86,7 +86,7 @@ export function groupLagMetrics(
       gaugeBy(
         ['group', 'topic', 'partition'],
         'millrace_group_lag_records',
-        'Consumer lag: the high watermark minus the committed offset of the group, or minus the log start offset if there is no commit. For a share group, the number of offsets that are not finished (the queue depth). Absent if unknown.',
+        'Consumer lag: the high watermark minus the committed offset of the group, or minus the log start offset if that is higher or there is no commit. For a share group, the number of offsets that are not finished (the queue depth). Absent if unknown.',
         () => measured.lags,
       ),
       gaugeBy(

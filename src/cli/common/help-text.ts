@@ -37,6 +37,7 @@ export const PRODUCE_HELP: readonly string[] = [
 export const CONSUME_HELP: readonly string[] = [
   ...POSITION_HELP,
   'A range excludes its end. Examples: 10-20, :20, 10:end, @2h:1h, @2026-01-31:@2026-02-01.',
+  'Without --group, times select records by their timestamp, in whatever order they were written. An end time therefore reads to the current end of each partition.',
   'A new share group starts at the end, unless its config share.auto.offset.reset is earliest.',
   'Tokens in --format:',
   `  %t %p %o             topic, partition, offset

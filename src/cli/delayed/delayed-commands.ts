@@ -51,7 +51,7 @@ export function addDelayedCommands(program: CliCommand): void {
   const command = (usage: string): CliCommand => withHttpOption(group.command(usage))
   command('list <topic>')
     .alias('ls')
-    .description('list the delayed records that are still waiting in a delay topic')
+    .description('list the delayed records that are still waiting in a delay topic, by due time')
     .addOption(countOption('records'))
     .httpAction(delayedList)
     .examples('millrace delayed list delay.orders')

@@ -22,13 +22,19 @@ interface ShowOptions {
 /**
  * Implements `dlq list`: lists dead-letter topics with their record counts and most common failure reason.
  */
-async function dlqList({ output, cluster }: CliSession): Promise<void> {
+async function dlqList({ io, output, cluster }: CliSession): Promise<void> {
   const scan = unlimitedScanner(cluster)
   const summaries = []
   for (const { name: topic, internal } of await listTopics(cluster)) {
     if (internal || !(await isDeadLetterTopic(scan, topic))) continue
     const partitions = await describeDeadLetterPartitions(cluster, topic, 'current')
-    const { records, pending, newestMs, reasons } = await summarizeDeadLetters(scan, topic, partitions)
+    const { records, pending, newestMs, reasons, unavailable } = await summarizeDeadLetters(
+      scan,
+      topic,
+      partitions,
+    )
+    for (const partition of unavailable)
+      io.log(`warning: the counts omit ${topic} [${partition}], which has no leader`)
     summaries.push({
       name: topic,
       records,
@@ -41,7 +47,7 @@ async function dlqList({ output, cluster }: CliSession): Promise<void> {
     empty: 'no dead-letter topics found',
     columns: [
       { title: 'TOPIC', name: true, value: (summary) => summary.name },
-      { title: 'RECORDS', numeric: true, value: (summary) => summary.records },
+      { title: 'OFFSETS', numeric: true, value: (summary) => summary.records },
       { title: 'PENDING', numeric: true, value: (summary) => summary.pending },
       { title: 'NEWEST', value: ({ newest_timestamp: ms }) => (ms === null ? null : formatTimestamp(ms)) },
       { title: 'REASON', value: (summary) => summary.reasons[0]?.reason },

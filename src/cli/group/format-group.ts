@@ -32,6 +32,12 @@ export function formatGroup(session: CliSession, group: GroupDescription): strin
         { title: isShared ? 'START' : 'COMMITTED', numeric: true, value: (entry) => entry.committed },
         { title: 'END', numeric: true, value: (entry) => entry.end },
         { title: 'LAG', numeric: true, value: (entry) => entry.lag },
+        {
+          title: 'LOST',
+          isHidden: !progress.some(({ lost }) => lost),
+          numeric: true,
+          value: (entry) => entry.lost ?? 0,
+        },
         { title: 'MEMBER', isHidden: isShared, value: (entry) => entry.memberId },
       ]),
   ]

@@ -183,7 +183,7 @@ export function addGroupCommands(program: CliCommand): void {
     .option('-c, --commits', "print one group's committed offsets in the format of reset-offsets --to-file")
     .kafkaAction(groupDescribe)
     .details(
-      'Without a committed offset, all records of a partition count as lag. A total that starts with >= omits unavailable partitions.',
+      'LAG counts offsets. Without a committed offset, the whole partition counts. LOST counts the offsets that were deleted before the group committed them. A total that starts with >= omits unavailable partitions.',
       "For a share group, START is the first unfinished offset, and LAG omits acknowledged records after it. TARGET is a member's assignment after the current rebalance. Use 'millrace config get group NAME' to show a group's configs.",
     )
     .examples(

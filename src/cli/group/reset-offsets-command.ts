@@ -62,6 +62,7 @@ async function groupResetOffsets(session: CliSession, groupId: string, options: 
         { title: 'NEW', numeric: true, value: (row) => row.after },
         { title: 'END', numeric: true, value: (row) => row.end },
         { title: 'LAG', numeric: true, value: (row) => row.lag },
+        { title: 'SKIPPED', isHidden: type === 'share', numeric: true, value: (row) => row.skipped },
       ]),
     )
   output.info(
@@ -103,6 +104,7 @@ export function addGroupResetCommand(group: CliCommand): void {
     .details(
       'Stop the consumers of the group first. Offsets outside the log are clamped to its start or ' +
         'end. A group that does not exist is created if you pass --topic, --to-group or --to-file.',
+      'SKIPPED counts offsets, and is negative if the group repeats them. Without a commit, it counts from the start of the partition.',
       'For a share group, this sets the start offsets and discards acknowledgements and delivery counts.',
       ...POSITION_HELP,
     )

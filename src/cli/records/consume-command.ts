@@ -83,14 +83,21 @@ async function consume(session: CliSession, args: readonly string[], options: Co
   const { shareGroup, ack = 'accept', count: countMax = Number.POSITIVE_INFINITY } = options
   if (shareGroup !== undefined)
     return consumeShared(session, { groupId: shareGroup, topics, ack, countMax, print })
-  const stop = until ?? (options.exitAtEnd === true ? ({ kind: 'latest' } as const) : null)
+  // Timestamps can be in any order, so times select records. A group would commit the records that this omits.
+  const timeOf = (position: StartPosition | null) =>
+    position?.kind === 'timestamp' && options.group === undefined ? position.timestampMs : null
+  const sinceMs = timeOf(start) ?? Number.NEGATIVE_INFINITY
+  const untilMs = timeOf(until) ?? Number.POSITIVE_INFINITY
+  const matches = (record: ConsumedRecord) =>
+    record.timestampMs >= sinceMs && record.timestampMs < untilMs && (filter?.(record) ?? true)
+  const stop = options.exitAtEnd === true || timeOf(until) !== null ? ({ kind: 'latest' } as const) : until
   const ends = stop === null ? null : await resolveEndOffsets(session, partitions, stop, isolationLevel)
   const source =
     options.group === undefined
       ? await openStandaloneSource(session, partitions, start, isolationLevel, ends, until === null)
       : openGroupSource(session, options.group, topics, start, isolationLevel)
   if (source === null) return
-  return printAll(session, source, { print, filter, countMax, ends })
+  return printAll(session, source, { print, filter: matches, countMax, ends })
 }
 
 /**
@@ -117,7 +124,7 @@ function parseRange(
 /** Specifies how `consume` filters and formats records, and when it stops. */
 interface PrintOptions {
   readonly print: (record: ConsumedRecord) => Buffer
-  readonly filter: ((record: ConsumedRecord) => boolean) | null
+  readonly filter: (record: ConsumedRecord) => boolean
   readonly countMax: number
   readonly ends: ReadonlyMap<string, number> | null
 }
@@ -136,7 +143,7 @@ async function printAll({ io }: CliSession, source: RecordSource, options: Print
       const fetched = await source.consumer.poll(POLL_TIMEOUT_MS).catch(ignoreOutage(io, ends === null))
       const polled = ends === null ? fetched : fetched.filter((record) => isBeforeEnd(record, ends))
       markUnprinted(source, fetched[polled.length])
-      const records = (filter === null ? polled : polled.filter(filter)).slice(0, remaining)
+      const records = polled.filter(filter).slice(0, remaining)
       readCount += polled.length
       // If stdout is a terminal, the printed records already show progress.
       if (io.columns === null) progress.update(readCount, null, `${readCount} records`)

@@ -15,7 +15,7 @@ interface RecordsDeleteOptions {
 }
 
 /**
- * Implements `records delete`: shows how many records would be deleted from each partition. `--execute`
+ * Implements `records delete`: shows how many offsets would be deleted from each partition. `--execute`
  * deletes them.
  */
 async function recordsDelete(
@@ -38,7 +38,7 @@ async function recordsDelete(
       { title: 'START', numeric: true, value: (entry) => entry.start },
       { title: 'NEW START', numeric: true, value: (entry) => entry.newStart },
       { title: 'END', numeric: true, value: (entry) => entry.end },
-      { title: 'DELETED', numeric: true, value: (entry) => entry.newStart - entry.start },
+      { title: 'DELETED OFFSETS', numeric: true, value: (entry) => entry.newStart - entry.start },
     ],
   })
   output.info(

@@ -78,6 +78,32 @@ export function useQuery<Data>(
   return state.id === id ? state : {}
 }
 
+/**
+ * Loads one page of a list whose requests each search only a part of it. Follows the cursor until the page has
+ * `limit` rows in `field` or the list ends. Until then, the data has the rows so far and `isSearching` is true.
+ */
+export function useFilledPage<
+  Field extends string,
+  Page extends { readonly next: string | null } & Readonly<Record<Field, readonly unknown[]>>,
+  Search extends { readonly cursor?: string; readonly limit: number },
+>(
+  search: Search | null,
+  field: Field,
+  load: (search: Search, signal: AbortSignal) => Promise<{ readonly data: Page }>,
+  options?: QueryOptions,
+): Query<Page & { readonly isSearching: boolean }> {
+  async function loadMore(signal: AbortSignal, partial?: Page) {
+    const { limit } = search!
+    const earlier = partial?.[field] ?? []
+    const rest = partial && { cursor: partial.next!, limit: limit - earlier.length }
+    const { data } = await load({ ...search!, ...rest }, signal)
+    const rows = [...earlier, ...data[field]]
+    const isSearching = data.next !== null && rows.length < limit
+    return { data: { ...data, [field]: rows, isSearching }, isPartial: isSearching }
+  }
+  return useQuery<Page & { readonly isSearching: boolean }>(search && [search], loadMore, options)
+}
+
 type ResponseOf<Path extends PathWith<'get'>> = Paths[Path]['get'] extends {
   responses: { 200: { content: { 'application/json': infer Json } } }
 }

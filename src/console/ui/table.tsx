@@ -112,13 +112,20 @@ export function LoadedTable<Data, Row>({ query, rows, ...table }: LoadedTablePro
 }
 
 /** A `LoadedTable` of one page of a list, with buttons for the adjacent pages. */
-export function PagedTable<Data extends { readonly next?: string | null }, Row>(
-  props: LoadedTableProps<Data, Row>,
-) {
+export function PagedTable<
+  Data extends { readonly next?: string | null; readonly isSearching?: boolean },
+  Row,
+>(props: LoadedTableProps<Data, Row>) {
+  const { next, isSearching } = props.query.data ?? {}
   return (
     <>
-      <LoadedTable {...props} />
-      <Pager next={props.query.data?.next} />
+      <LoadedTable {...props} {...(isSearching && { empty: <Empty title="No match yet" /> })} />
+      {isSearching && (
+        <p role="status" class="muted">
+          Searching…
+        </p>
+      )}
+      <Pager next={isSearching ? null : next} />
     </>
   )
 }

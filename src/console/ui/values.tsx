@@ -10,6 +10,16 @@ const PREVIEW_LENGTH = 20_000
 const INDENT_DEPTH_MAX = 20
 const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:]+/g
 
+/** Explains a number that is the difference between two offsets. */
+export const OFFSETS_NOTE = 'Erased records, compacted records and transaction markers count too'
+
+/** Shows the white space in a name or key that a browser would hide: all but single spaces between words. */
+export function revealSpaces(text: string): string {
+  return text
+    .replace(/ {2,}|^ | $/g, (spaces) => '␣'.repeat(spaces.length))
+    .replace(/[^\S ]/g, (space) => `‹U+${space.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')}›`)
+}
+
 /**
  * Increments every second, so that relative times such as "5 min ago" render again even though their props
  * are unchanged.

@@ -2,7 +2,7 @@ import type { ComponentChildren } from 'preact'
 import type { AttemptPage, WebhookAttempt } from '../../../sdk/javascript/src/generated/paths.ts'
 import { formatCount, formatDuration, ifKnown } from '../lib/format.ts'
 import { bindParameter, href, parameter, route } from '../lib/router.ts'
-import { type Query, useQuery } from '../lib/use-query.ts'
+import { type Query, useFilledPage, useQuery } from '../lib/use-query.ts'
 import { Segmented } from '../ui/fields.tsx'
 import { Properties } from '../ui/layout.tsx'
 import { Badge, Empty, Loaded } from '../ui/status.tsx'
@@ -66,8 +66,8 @@ export function attemptSearch(): AttemptSearch {
 }
 
 /**
- * Loads a page of attempts. The server searches for only a second per request, so a search for a message ID
- * continues until the page is full or the history ends.
+ * Loads a page of attempts. The server searches for only a second per request, so a search continues
+ * until the page is full or the history ends.
  * @param scope identifies whose attempts `load` returns, or is null to load nothing
  */
 export function useAttemptPage(
@@ -76,49 +76,33 @@ export function useAttemptPage(
   load: (query: AttemptSearch, signal: AbortSignal) => Promise<{ readonly data: AttemptPage }>,
   isLive: boolean,
 ): Query<AttemptPage> {
-  async function loadMore(signal: AbortSignal, partial?: AttemptPage) {
-    const query = { limit: PAGE_SIZE, ...search, ...(partial && { cursor: partial.next! }) }
-    const { attempts, next } = (await load(query, signal)).data
-    const data = { attempts: [...(partial?.attempts ?? []), ...attempts], next }
-    return { data, isPartial: isSearching(search, data) }
-  }
-  return useQuery(scope === null ? null : [scope, search], loadMore, {
+  const query = scope === null ? null : { scope, limit: PAGE_SIZE, ...search }
+  return useFilledPage(query, 'attempts', ({ scope: _, ...page }, signal) => load(page, signal), {
     debounceMs: search.message ? 300 : 0,
     ...(!isLive && { refreshMs: null }),
   })
-}
-
-function isSearching({ message }: AttemptSearch, { attempts, next }: AttemptPage): boolean {
-  return message !== undefined && next !== null && attempts.length < PAGE_SIZE
 }
 
 /** A delivery history, newest first. A row expands to the request and the response. */
 export function AttemptsTable(props: AttemptsProps) {
   const { audience, query, hint, columns, resend } = props
   const { message, state } = attemptSearch()
-  const next = query.data?.next
-  const isPartial = query.data !== undefined && isSearching(attemptSearch(), query.data)
   const filters = Object.fromEntries(FILTERS.map((each) => [each, labelOf(each, audience)]))
   return (
     <>
       <div class="toolbar">
         <Filter label="Find by message ID" />
         <Segmented<string> label="Result" options={{ '': 'All', ...filters }} {...bindParameter('state')} />
-        <span role="status" class="muted">
-          {isPartial && 'Searching older attempts…'}
-        </span>
       </div>
       <PagedTable
         label="Attempts"
-        query={isPartial ? { ...query, data: { ...query.data!, next: null } } : query}
+        query={query}
         // For a customer, the notice about a failing endpoint explains the circuit breaker.
         rows={({ attempts }) => attempts.filter(({ type }) => audience === 'operator' || type !== 'breaker')}
         rowKey={({ id }) => id}
         empty={
-          isPartial ? (
-            <Empty title="No match yet" />
-          ) : message || state || next ? (
-            <Empty title={next ? 'No match yet. Select Next to search older attempts.' : 'No attempts match'}>
+          message || state ? (
+            <Empty title="No attempts match">
               {message && (
                 <p>
                   Enter the whole ID. A message is listed after its first attempt, until its attempts expire.

@@ -171,9 +171,11 @@ it('paginates, counts and cancels pending records', async () => {
   expect(first).toMatchObject({
     waiting: 3,
     records: [{ schedule_id: '0-0' }, { schedule_id: 'tea' }],
-    next: '1-0',
+    next: expect.any(String),
   })
-  expect(await fixture.request('GET', 'orders.delay?limit=2&cursor=1-0')).toMatchObject({
+  expect(
+    await fixture.request('GET', `orders.delay?limit=2&cursor=${(first as { next: string }).next}`),
+  ).toMatchObject({
     records: [{ schedule_id: '1-0', partition: 1, offset: 0 }],
     next: null,
   })

@@ -15,6 +15,8 @@ export interface PartitionLag extends TopicPartition {
   readonly committed: number | null
   readonly end: number | null
   readonly lag: number | null
+  /** The number of offsets that were deleted before the group committed them. Omitted if there are none. */
+  readonly lost?: number
   readonly memberId: string | null
 }
 
@@ -39,7 +41,7 @@ export async function measureLags(
   const counts = new Map(topics.map(({ name, partitions }) => [name, partitions.length]))
   const rows = await timeSlice.map(groups, (group) => partitionsOf(group, counts))
   const all = rows.flat()
-  const starts = await reader.offsets(all.filter(hasNoCommit), 'earliest')
+  const starts = await reader.offsets(all, 'earliest')
   const ends = await reader.offsets(all, 'latest')
   const described: GroupDescription[] = []
   for (const [index, { group }] of groups.entries()) {
@@ -47,8 +49,10 @@ export async function measureLags(
     const progress = await timeSlice.map(rows[index]!, (row) => {
       const key = partitionKey(row.topic, row.partition)
       const bounds = { startOffset: starts.get(key), endOffset: ends.get(key) }
+      const lost = row.committed === null ? 0 : (bounds.startOffset ?? 0) - row.committed
       return {
         ...row,
+        ...(lost > 0 && { lost }),
         end: bounds.endOffset ?? null,
         lag: row.lag ?? lagAt(row.committed ?? initial, bounds),
       }

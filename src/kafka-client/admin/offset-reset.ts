@@ -40,6 +40,8 @@ interface OffsetReset extends TopicPartition {
   readonly before: number | null
   readonly after: number
   readonly end: number
+  /** The number of stored offsets that the group skips, or repeats if negative. No commit counts as the log start. */
+  readonly skipped: number
   /** The commit metadata of the source group, if it has any. */
   readonly metadata?: string
 }
@@ -90,13 +92,15 @@ export async function planOffsetReset(cluster: Cluster, request: ResetRequest): 
   const resets = targets.map(({ topic, partition, offset, metadata }) => {
     const key = partitionKey(topic, partition)
     const end = ends.get(key)!
-    const after = Math.min(end, Math.max(starts.get(key)!, offset))
+    const clamp = (position: number) => Math.min(end, Math.max(starts.get(key)!, position))
+    const after = clamp(offset)
     return {
       topic,
       partition,
       before: before.get(key) ?? null,
       after,
       end,
+      skipped: after - clamp(before.get(key) ?? 0),
       ...(source && metadata && { metadata }),
     }
   })

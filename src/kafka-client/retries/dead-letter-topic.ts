@@ -78,7 +78,7 @@ export async function summarizeDeadLetters(
   topic: string,
   ranges: readonly DeadLetterPartition[],
 ) {
-  const { records: samples } = await scan({
+  const { records: samples, unavailable } = await scan({
     topic,
     direction: 'backward',
     recordsMax: SAMPLE_SIZE,
@@ -87,6 +87,8 @@ export async function summarizeDeadLetters(
   return {
     records: ranges.reduce((sum, { start, end }) => sum + end - start, 0),
     pending: ranges.reduce((sum, { start, end, redriven }) => sum + redriven.countPending(start, end), 0),
+    /** The partitions that the counts may omit. */
+    unavailable,
     newestMs: samples[0]?.timestampMs ?? null,
     reasons: countReasons(samples.toReversed()),
   }

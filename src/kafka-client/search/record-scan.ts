@@ -2,18 +2,11 @@ import { TimeSlice } from '../../base/time-slice.ts'
 import { type DecompressionLimits, EVENT_LOOP_LIMITS } from '../../protocol/compression.ts'
 import { InvalidOperationError, ignoreClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
-import { READ_COMMITTED, resolveOffsetRanges, resolveOffsets } from '../consume/offset-lookup.ts'
+import { offsetsAt, READ_COMMITTED } from '../consume/offset-lookup.ts'
 import type { ConsumedRecord } from '../record.ts'
 import { partitionKey, type StartPosition } from '../topic-partition.ts'
 import { PartitionScan, type ScanContext, type SkippedRange } from './partition-scan.ts'
 import type { RecordPredicate } from './record-filter.ts'
-
-/**
- * The syntax of a scan cursor: one offset per partition, separated by dots, and empty for a partition that
- * was not scanned. A partition that had no leader can instead have `t` and the timestamp at which the scan
- * started. A cursor lies between records, so it is valid in both directions.
- */
-export const SCAN_CURSOR_PATTERN = '^t?\\d{0,16}(?:\\.t?\\d{0,16})*$'
 
 /** Selects the records of one page of `scanRecords`, and limits the work. */
 export interface ScanOptions {
@@ -25,8 +18,13 @@ export interface ScanOptions {
   /**
    * Where the record search starts: a log position, or a cursor of an earlier page. Default: the start of the
    * topic for a forward scan, and its end for a backward scan.
+   *
+   * A cursor has one offset per partition, separated by dots, and is empty for a partition that was not
+   * scanned. It lies between records, so it is valid in both directions.
    */
   readonly from?: StartPosition | string | undefined
+  /** Treats each partition as if it began at this position. Default: its first offset. */
+  readonly start?: StartPosition | undefined
   /**
    * Selects the records that the search returns. May also be called for records that the page does not
    * include. Default: all records match.
@@ -165,7 +163,8 @@ async function merge(
 }
 
 /** Returns the offset range of each partition to scan, and the offset in it at which the page starts. */
-async function resolveRanges(cluster: Cluster, { topic, partition, direction, from }: ScanOptions) {
+async function resolveRanges(cluster: Cluster, options: ScanOptions) {
+  const { topic, partition, direction, from, start: first = { kind: 'earliest' } } = options
   cluster.invalidateTopic(topic)
   const { partitions } = await cluster.topic(topic)
   const selected = partitions.filter(({ index }) => index === (partition ?? index))
@@ -182,21 +181,15 @@ async function resolveRanges(cluster: Cluster, { topic, partition, direction, fr
   const cursor = partitions.map(({ index }) => (given === null ? '' : (given[index] ?? '0')))
   // A later page must start a partition that has no leader now at the same position.
   if (given === null) for (const { index } of selected) cursor[index] = cursorEntryOf(from, direction)
-  const queries = led.flatMap((entry) => {
-    const stored = cursor[entry.partition]!
-    const atTime =
-      stored.startsWith('t') && ({ kind: 'timestamp', timestampMs: Number(stored.slice(1)) } as const)
-    const start = typeof from === 'object' ? from : atTime
-    return start ? { ...entry, start } : []
-  })
-  const resolved = await resolveOffsets(cluster, queries, READ_COMMITTED)
-  const [starts, ends] = await resolveOffsetRanges(cluster, led, READ_COMMITTED)
+  const resolve = (position: StartPosition) => offsetsAt(cluster, led, position, READ_COMMITTED)
+  const resolved = typeof from === 'object' ? await resolve(from) : null
+  const [starts, ends] = await Promise.all([resolve(first), resolve({ kind: 'latest' })])
   const ranges = led.map((entry) => {
     const key = partitionKey(topic, entry.partition)
     const start = starts.get(key)!
     const end = Math.max(start, ends.get(key)!)
     const offset =
-      resolved.get(key) ?? Number(cursor[entry.partition] || (direction === 'forward' ? start : end))
+      resolved?.get(key) ?? Number(cursor[entry.partition] || (direction === 'forward' ? start : end))
     return { partition: entry.partition, start, end, from: Math.min(end, Math.max(start, offset)) }
   })
   return {
@@ -208,7 +201,7 @@ async function resolveRanges(cluster: Cluster, { topic, partition, direction, fr
 
 function cursorEntryOf(from: ScanOptions['from'], direction: ScanOptions['direction']): string {
   if (typeof from !== 'object') return direction === 'forward' ? '0' : ''
-  return from.kind === 'timestamp' ? `t${from.timestampMs}` : from.kind === 'offset' ? `${from.offset}` : ''
+  return from.kind === 'offset' ? `${from.offset}` : ''
 }
 
 /**

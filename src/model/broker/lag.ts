@@ -12,7 +12,10 @@ export interface Lagging {
   readonly lag: number | null
 }
 
-/** Returns a group's lag in one partition, or null if it is unknown. Every view of lag uses this rule (ADR 77). */
+/**
+ * Returns a group's lag in one partition, or null if it is unknown. Deleted offsets do not count. Every view of
+ * lag uses this rule (ADR 77).
+ */
 export function lagAt(
   position: GroupPosition,
   { startOffset, endOffset }: { readonly [Bound in keyof LogBounds]?: number | undefined } = {},
@@ -20,7 +23,7 @@ export function lagAt(
   if (endOffset === undefined) return null
   if (position === 'latest' || (startOffset === endOffset && position === null)) return 0
   const offset = position === 'earliest' ? startOffset : position
-  return typeof offset === 'number' ? Math.max(0, endOffset - offset) : null
+  return typeof offset === 'number' ? Math.max(0, endOffset - Math.max(offset, startOffset ?? 0)) : null
 }
 
 /**

@@ -103,6 +103,7 @@ test('previews and applies every kind of reset', async () => {
     committed_offset: 5,
     new_offset: 10,
     lag: 0,
+    skipped: 5,
   })
   for (const [body, status, offsets] of [
     [{ to: 'committed', shift: -1 }, 200, [4, 4]],

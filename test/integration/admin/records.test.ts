@@ -102,6 +102,26 @@ describe('record search', () => {
     expect(await keys('orders', `timestamp=${timestamp + 3}`)).toBe('yxw')
   })
 
+  it('selects records by time, in whatever order they were written', async () => {
+    await cli('topic create unordered -p 2')
+    const all = Array.from({ length: 26 }, (_, index) => ({
+      key: String.fromCharCode(97 + index),
+      value: '',
+      partition: index % 2,
+      timestamp: timestamp + ((index * 11) % 26),
+    }))
+    for (const batch of [all.slice(0, 9), all.slice(9)]) await write('unordered', batch)
+    const between = (from: number, end: number) =>
+      all.filter((each) => each.timestamp >= from && each.timestamp < end).map(({ key }) => key)
+    const found = async (query: string) => [...(await keys('unordered', `limit=5&${query}`))].sort()
+    for (const time of [0, 7, 13, 25, 26].map((ms) => timestamp + ms)) {
+      expect(await found(`direction=forward&timestamp=${time}`)).toEqual(between(time, time + 99))
+      expect(await found(`timestamp=${time}`)).toEqual(between(0, time))
+      const lines = await cli(`consume unordered --from @${time} --until @${time + 6} --format %k\\n`)
+      expect(lines.toSorted()).toEqual(between(time, time + 6))
+    }
+  })
+
   it('shares its filters with the CLI', async () => {
     expect(await cli('consume orders -e --text id --path $.id --equals 9007199254740993')).toEqual([
       '{"id": 9007199254740993}',
@@ -231,7 +251,7 @@ describe('record search', () => {
       .poll(() => search('t', '', three), WAIT)
       .toMatchObject({ records: [{}, {}], unavailable_partitions: [expect.any(Number)] })
     const { next, unavailable_partitions } = await search('t', 'timestamp=1700000000000', three)
-    expect(next.split('.')[unavailable_partitions[0]!]).toBe('t1700000000000')
+    expect(next.replace(/_before_1700000000000$/, '').split('.')[unavailable_partitions[0]!]).toBe('')
     const fromOffset = await search('t', 'offset=7', three)
     expect(fromOffset.next.split('.')[unavailable_partitions[0]!]).toBe('7')
   })
@@ -243,7 +263,7 @@ describe('record search', () => {
       'returned',
       [3, 2, 1].map((age) => ({ value: `${age}`, timestamp: nowMs - age })),
     )
-    const { records } = await search('returned', `direction=forward&cursor=t${nowMs - 2}`)
+    const { records } = await search('returned', `direction=forward&cursor=0_since_${nowMs - 2}`)
     expect(records.map(({ value }) => value)).toEqual(['2', '1'])
   })
 })

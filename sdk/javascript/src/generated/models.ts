@@ -269,6 +269,8 @@ export type CounterDetails = {
   /** A signed 64-bit integer, encoded as a string because many JSON parsers lose precision above 2^53. */
   "value": string
   "window"?: WindowSum
+  /** The requested history, oldest first. Omitted if the counter does not track time windows. */
+  "history"?: (BucketSum)[]
   /** For a counter that counts the records of a topic: one offset per partition. All records before that offset have been counted. */
   "asOfOffset"?: (number)[]
   /** For a counter that counts the records of a topic: the age in milliseconds of the oldest uncounted record, or null if unknown. */
@@ -1405,6 +1407,14 @@ export type WindowSum = {
   "sinceMs": number
 }
 
+/** The amount added to the counter from `sinceMs` until the next entry. */
+export type BucketSum = {
+  /** A signed 64-bit integer, encoded as a string because many JSON parsers lose precision above 2^53. */
+  "value": string
+  /** In milliseconds since the Unix epoch. */
+  "sinceMs": number
+}
+
 /** A client that holds a lock. */
 export type LockHolder = {
   /** The fencing token. It is larger than every token previously issued for this lock. */
@@ -2022,6 +2032,8 @@ export interface Operations {
       "mode"?: "latest" | "exact"
       /** Also return the amount added to the counter in this recent time window, such as `5m`. */
       "window"?: string
+      /** Also return the amounts added per second (up to `2m`), minute (`2h`), hour (`3d`) or day in this recent time window. Unlike `window`, it does not start the tracking of windows. */
+      "history"?: string
     }
     body: never
     response: CounterDetails

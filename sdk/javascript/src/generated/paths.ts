@@ -507,7 +507,7 @@ export type TopicSummary = {
   "partition_count": number
   /** The number of replicas of the first partition. */
   "replication_factor": number
-  /** The end offset minus the start offset, which also counts compacted records and transaction markers. Omitted if a partition is unavailable. */
+  /** The end offset minus the start offset, which also counts erased or compacted records and transaction markers. Omitted if a partition is unavailable. */
   "record_count"?: number
   /** The size of one replica on its disk. Omitted if a partition is unavailable, or if you may not describe the cluster. */
   "size_bytes"?: number
@@ -519,7 +519,7 @@ export type TopicSummary = {
   "under_replicated_count"?: number
   /** The number of groups that consume the topic. */
   "group_count"?: number
-  /** The largest lag of a group in the topic, in records. */
+  /** The largest lag of a group in the topic, in offsets. */
   "largest_lag"?: number
 }
 
@@ -561,7 +561,7 @@ export type TopicPartition = {
   "start_offset"?: number
   /** The high watermark: the offset after the last replicated record. */
   "end_offset"?: number
-  /** The end offset minus the start offset, which also counts compacted records and transaction markers. Omitted if a partition is unavailable. */
+  /** The end offset minus the start offset, which also counts erased or compacted records and transaction markers. Omitted if a partition is unavailable. */
   "record_count"?: number
   /** The size of one replica on its disk. Omitted if a partition is unavailable, or if you may not describe the cluster. */
   "size_bytes"?: number
@@ -589,7 +589,7 @@ export type Topic = {
   "partitions": (TopicPartition)[]
   /** Pass this value as `cursor` to get the next page. Null on the last page. */
   "next": string | null
-  /** The end offset minus the start offset, which also counts compacted records and transaction markers. Omitted if a partition is unavailable. */
+  /** The end offset minus the start offset, which also counts erased or compacted records and transaction markers. Omitted if a partition is unavailable. */
   "record_count"?: number
   /** The size of one replica on its disk. Omitted if a partition is unavailable, or if you may not describe the cluster. */
   "size_bytes"?: number
@@ -691,10 +691,12 @@ export type GroupSummary = {
   "partition_count"?: number
   /** The first 20 topics of those partitions. */
   "topics"?: (string)[]
-  /** The number of unprocessed records in available partitions. Without a committed offset, all records of a partition count. Omitted if unknown. */
+  /** The number of unprocessed offsets in available partitions, without deleted ones. Without a committed offset, the whole partition counts. Omitted if unknown. */
   "lag"?: number
   /** The age of the oldest of those records, measured in the partitions that lag most. Requires `read` on the topic. Omitted if unknown. */
   "lag_ms"?: number
+  /** The number of offsets that were deleted before the group committed them. Omitted if 0. */
+  "lost"?: number
   /** The number of partitions whose lag is unknown. If present, `lag` is a lower bound. */
   "unknown_lag_count"?: number
 }
@@ -767,10 +769,12 @@ export type GroupPartition = {
   "end_offset"?: number
   /** The member that consumes the partition, or one of them in a share group. Omitted if there is none. */
   "member_id"?: string
-  /** The number of unprocessed records in available partitions. Without a committed offset, all records of a partition count. Omitted if unknown. */
+  /** The number of unprocessed offsets in available partitions, without deleted ones. Without a committed offset, the whole partition counts. Omitted if unknown. */
   "lag"?: number
   /** The age of the oldest of those records, measured in the partitions that lag most. Requires `read` on the topic. Omitted if unknown. */
   "lag_ms"?: number
+  /** The number of offsets that were deleted before the group committed them. Omitted if 0. */
+  "lost"?: number
 }
 
 /** One part of a Kafka Streams topology. */
@@ -807,10 +811,12 @@ export type Group = {
   "members": (GroupMember)[]
   /** The partitions. If there are more than 1000, those that lag most. */
   "partitions": (GroupPartition)[]
-  /** The number of unprocessed records in available partitions. Without a committed offset, all records of a partition count. Omitted if unknown. */
+  /** The number of unprocessed offsets in available partitions, without deleted ones. Without a committed offset, the whole partition counts. Omitted if unknown. */
   "lag"?: number
   /** The age of the oldest of those records, measured in the partitions that lag most. Requires `read` on the topic. Omitted if unknown. */
   "lag_ms"?: number
+  /** The number of offsets that were deleted before the group committed them. Omitted if 0. */
+  "lost"?: number
   /** The number of partitions whose lag is unknown. If present, `lag` is a lower bound. */
   "unknown_lag_count"?: number
   /** The group epoch, which increases when members or topics change. Omitted for a classic group. */
@@ -877,6 +883,8 @@ export type PlannedOffset = {
   "new_offset": number
   /** The lag at the new offset. */
   "lag": number
+  /** By how much the lag falls. Negative if the group repeats offsets. */
+  "skipped": number
   /** The committed offset, or the start offset of a share group. Omitted if there is none. */
   "committed_offset"?: number
 }
@@ -976,6 +984,8 @@ export type DeadLetterSummary = {
   "pending": number
   /** The failure reasons of the newest 100 records, most frequent first. */
   "reasons": (FailureReason)[]
+  /** The number of partitions without a leader. If present, the counts are lower bounds. */
+  "unavailable_count"?: number
   /** The time of the newest record, in milliseconds since the Unix epoch. Omitted if the topic is empty. */
   "newest_timestamp"?: number
 }
@@ -3009,6 +3019,14 @@ export type WindowSum = {
   "since_ms": number
 }
 
+/** The amount added to the counter from `since_ms` until the next entry. */
+export type BucketSum = {
+  /** A signed 64-bit integer, encoded as a string because many JSON parsers lose precision above 2^53. */
+  "value": string
+  /** In milliseconds since the Unix epoch. */
+  "since_ms": number
+}
+
 /** The current value of the counter. */
 export type CounterDetails = {
   /** The counter name. */
@@ -3016,6 +3034,8 @@ export type CounterDetails = {
   /** A signed 64-bit integer, encoded as a string because many JSON parsers lose precision above 2^53. */
   "value": string
   "window"?: WindowSum
+  /** The requested history, oldest first. Omitted if the counter does not track time windows. */
+  "history"?: (BucketSum)[]
   /** For a counter that counts the records of a topic: one offset per partition. All records before that offset have been counted. */
   "as_of_offset"?: (number)[]
   /** For a counter that counts the records of a topic: the age in milliseconds of the oldest uncounted record, or null if unknown. */
@@ -3227,7 +3247,7 @@ export type DelayedRecord = {
 export type DelayedPage = {
   /** The total number of delayed records in the topic that are waiting for their delivery time. */
   "waiting": number
-  /** The pending delayed records, sorted by partition and offset. */
+  /** The pending delayed records, sorted by due time, partition and offset. */
   "records": (DelayedRecord)[]
   /** Pass this value as `cursor` to get the next page. Null on the last page. */
   "next": string | null
@@ -5920,7 +5940,7 @@ export interface Paths {
         "partition"?: number
         /** Search forward from this offset, or backward from before it, in each partition. */
         "offset"?: number
-        /** Search forward from this time, or backward from before it, in milliseconds since the Unix epoch. */
+        /** Return the records from this time on (`forward`) or before it (`backward`), in milliseconds since the Unix epoch. The cursors keep this condition. */
         "timestamp"?: number
         /** The exact key. */
         "key"?: string
@@ -6047,7 +6067,7 @@ export interface Paths {
         "partition"?: number
         /** Search forward from this offset, or backward from before it, in each partition. */
         "offset"?: number
-        /** Search forward from this time, or backward from before it, in milliseconds since the Unix epoch. */
+        /** Return the records from this time on (`forward`) or before it (`backward`), in milliseconds since the Unix epoch. The cursors keep this condition. */
         "timestamp"?: number
         /** The exact key. */
         "key"?: string
@@ -7650,6 +7670,8 @@ export interface Paths {
         "mode"?: "latest" | "exact"
         /** Also return the amount added to the counter in this recent time window, such as `5m`. */
         "window"?: string
+        /** Also return the amounts added per second (up to `2m`), minute (`2h`), hour (`3d`) or day in this recent time window. Unlike `window`, it does not start the tracking of windows. */
+        "history"?: string
       }; header?: never; path: {
         /** The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores. */
         "namespace": string

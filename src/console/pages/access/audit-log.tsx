@@ -1,7 +1,8 @@
 import type { AuditEvent } from '../../../../sdk/javascript/src/client.ts'
+import { api } from '../../lib/api.ts'
 import { formatCount } from '../../lib/format.ts'
 import { bindParameter, href, parameter } from '../../lib/router.ts'
-import { refreshQueries, useGet } from '../../lib/use-query.ts'
+import { refreshQueries, useFilledPage } from '../../lib/use-query.ts'
 import { SelectField, TimeField } from '../../ui/fields.tsx'
 import { Badge, Empty } from '../../ui/status.tsx'
 import { type Column, listParameters, PagedTable } from '../../ui/table.tsx'
@@ -58,8 +59,12 @@ export function AuditLog() {
   const query = { ...Object.fromEntries(filters), cursor, limit }
   // A filtered request can scan for a second, which is too costly to poll.
   const isLive = filters.length === 0 && cursor === ''
-  const page = useGet('/v1/audit-events', { query }, { debounceMs: 200, ...(!isLive && { refreshMs: null }) })
-  const next = page.data?.next
+  const page = useFilledPage(
+    query,
+    'events',
+    (query, signal) => api.GET('/v1/audit-events', { params: { query }, signal }),
+    { debounceMs: 200, ...(!isLive && { refreshMs: null }) },
+  )
   return (
     <>
       <div class="toolbar">
@@ -86,15 +91,10 @@ export function AuditLog() {
         rowActions={explainLink}
         details={(event) => <Code label="event" text={JSON.stringify(event)} isJson />}
         empty={
-          <Empty
-            title={
-              next ? 'No matches in this part of the log' : isLive ? 'No audit events' : 'No matching events'
-            }
-          >
+          <Empty title={isLive ? 'No audit events' : 'No matching events'}>
             <p>
-              {next
-                ? 'Select Next to search older events, or set a time range.'
-                : 'If authentication or ACLs are enabled, brokers record logins, changes, denied requests, and a sample of reads and writes.'}
+              If authentication or ACLs are enabled, brokers record logins, changes, denied requests, and a
+              sample of reads and writes.
             </p>
           </Empty>
         }

@@ -1,15 +1,20 @@
+import type { CounterDetails } from '../../../../sdk/javascript/src/generated/paths.ts'
+import { parseDuration } from '../../../base/units.ts'
 import { api } from '../../lib/api.ts'
 import { formatCompact, formatCount, formatNumber } from '../../lib/format.ts'
-import { href } from '../../lib/router.ts'
+import { bindParameter, href, parameter } from '../../lib/router.ts'
 import { useGet, useQuery } from '../../lib/use-query.ts'
 import { Chart, useHistory } from '../../ui/chart.tsx'
+import { Segmented } from '../../ui/fields.tsx'
 import { Card, Page, Stat, Stats } from '../../ui/layout.tsx'
 import { Bar, Empty, Loaded, Notice } from '../../ui/status.tsx'
 import { LoadedTable, Table } from '../../ui/table.tsx'
-import { Time } from '../../ui/values.tsx'
+import { revealSpaces, Time } from '../../ui/values.tsx'
 import { AddToCounter, ClearCounters, EditSettings, useSettings } from './counter-actions.tsx'
 
 const WINDOWS = { '1m': 'Last minute', '1h': 'Last hour', '1d': 'Last day', '30d': 'Last 30 days' }
+/** The broker's resolution for each window. */
+const BUCKETS = { '1m': 'second', '1h': 'minute', '1d': 'hour', '30d': 'day' }
 
 interface CounterRef {
   readonly namespace: string
@@ -19,7 +24,11 @@ interface CounterRef {
 /** The value, time windows and sketches of one counter. */
 export function CounterPage(path: CounterRef) {
   const { namespace, name } = path
-  const query = useGet('/v1/counters/{namespace}/{name}', { path }, { refreshMs: 1_000 })
+  const query = useGet(
+    '/v1/counters/{namespace}/{name}',
+    { path, query: { history: chartWindow() } },
+    { refreshMs: 1_000 },
+  )
   const uniques = useGet('/v1/counters/{namespace}/{name}/uniques', query.data ? { path } : null)
   return (
     <Page
@@ -36,7 +45,7 @@ export function CounterPage(path: CounterRef) {
       }
     >
       <Loaded query={query}>
-        {({ value, as_of_offset, blocked_reason }) => (
+        {({ value, history, as_of_offset, blocked_reason }) => (
           <>
             {blocked_reason && (
               <Notice tone="warning" title="Counting is paused">
@@ -62,8 +71,8 @@ export function CounterPage(path: CounterRef) {
               />
             </Stats>
             <div class="columns">
-              <RateChart counter={query.data} />
-              <TimeWindows {...path} />
+              {history ? <HistoryChart history={history} /> : <RateChart counter={query.data} />}
+              <TimeWindows path={path} isTracked={history !== undefined} />
             </div>
             <div class="columns">
               <TopItems {...path} />
@@ -73,6 +82,26 @@ export function CounterPage(path: CounterRef) {
         )}
       </Loaded>
     </Page>
+  )
+}
+
+function chartWindow(): keyof typeof WINDOWS {
+  return Object.hasOwn(WINDOWS, parameter('window')) ? (parameter('window') as keyof typeof WINDOWS) : '1h'
+}
+
+function HistoryChart({ history }: Required<Pick<CounterDetails, 'history'>>) {
+  const bucket = BUCKETS[chartWindow()]
+  return (
+    <Card title={`Added per ${bucket}`} description={`The current ${bucket} is incomplete.`}>
+      <Segmented<string> label="Period" options={WINDOWS} {...bindParameter('window', '1h')} />
+      <Chart
+        label={WINDOWS[chartWindow()]}
+        points={history.map(({ since_ms, value }) => ({ timeMs: since_ms, value: Number(value) }))}
+        spanMsMin={parseDuration(chartWindow())}
+        format={formatCompact}
+        series={[{ label: 'Added', tone: 'info', value: ({ value }) => value }]}
+      />
+    </Card>
   )
 }
 
@@ -95,10 +124,11 @@ function RateChart({ counter }: { readonly counter: { readonly value: string } |
   )
 }
 
-function TimeWindows(path: CounterRef) {
+function TimeWindows({ path, isTracked }: { readonly path: CounterRef; readonly isTracked: boolean }) {
   const { data: saved, error } = useSettings(path.namespace)
+  const isOn = isTracked || saved?.settings.windows
   // Requesting a window would start to track it, which uses the broker's memory.
-  const query = useQuery(saved?.settings.windows ? [] : null, async (signal) => {
+  const query = useQuery(isOn ? [] : null, async (signal) => {
     const rows = Object.entries(WINDOWS).map(async ([window, label]) => {
       const request = { params: { path, query: { window } }, signal }
       const sum = await api.GET('/v1/counters/{namespace}/{name}', request)
@@ -109,7 +139,7 @@ function TimeWindows(path: CounterRef) {
   })
   return (
     <Card title="Time windows">
-      {saved && !saved.settings.windows ? (
+      {saved && !isOn ? (
         <Empty title="Time windows are off">
           <p>Turn them on to see the totals of the last minute, hour and day.</p>
           <EditSettings {...saved} />
@@ -117,14 +147,14 @@ function TimeWindows(path: CounterRef) {
       ) : (
         <LoadedTable
           label="Time windows"
-          query={saved ? query : { error }}
+          query={isOn ? query : { error }}
           rows={(rows) => rows}
           rowKey={({ label }) => label}
           columns={[
             { header: 'Window', cell: ({ label }) => label },
             { header: 'Data since', cell: ({ since_ms }) => <Time value={since_ms} isRelative /> },
             { header: 'Added', kind: 'number', cell: ({ value }) => formatNumber(value) },
-            { header: 'Unique', kind: 'number', cell: ({ uniques }) => formatNumber(uniques) },
+            { header: 'Unique (estimated)', kind: 'number', cell: ({ uniques }) => formatNumber(uniques) },
           ]}
         />
       )}
@@ -140,7 +170,7 @@ function TopItems(path: CounterRef) {
         {({ top }) => (
           <BarTable
             label="Items"
-            headers={['Item', 'Count']}
+            headers={['Item', 'Estimated count']}
             rows={top.map(({ item, count }) => [item, count])}
           />
         )}
@@ -157,7 +187,7 @@ function Quantiles(path: CounterRef) {
   return (
     <Card
       title="Quantiles"
-      description={`Of ${formatCount(query.data?.count ?? 0, 'measurement')}, accurate to 1%`}
+      description={query.data && `Of ${formatCount(query.data.count, 'measurement')}, accurate to 1%`}
     >
       <Loaded query={query}>
         {({ quantiles }) => (
@@ -188,7 +218,7 @@ function BarTable({ label, headers, rows }: BarTableProps) {
       rows={rows}
       rowKey={([name]) => name}
       columns={[
-        { header: headers[0], cell: ([name]) => name },
+        { header: headers[0], cell: ([name]) => revealSpaces(name) },
         {
           header: headers[1],
           kind: 'number',

@@ -6,12 +6,12 @@ import { formatNumber } from '../../lib/format.ts'
 import { href, parameter, setParameters } from '../../lib/router.ts'
 import type { Section } from '../../lib/section.ts'
 import { UnusedFeatures } from '../../lib/usage.ts'
-import { useGet, useQuery } from '../../lib/use-query.ts'
+import { useFilledPage, useQuery } from '../../lib/use-query.ts'
 import { CheckField } from '../../ui/fields.tsx'
 import { Page, Properties, Stat, Stats } from '../../ui/layout.tsx'
 import { Badge, Empty, Loaded, Notice, QueryError } from '../../ui/status.tsx'
 import { EmptyList, Filter, listParameters, PagedTable, Table } from '../../ui/table.tsx'
-import { Time } from '../../ui/values.tsx'
+import { OFFSETS_NOTE, Time } from '../../ui/values.tsx'
 import { recordId } from '../records/record-content.ts'
 import { Preview, RecordDetails, RecordLink } from '../records/record-view.tsx'
 import { SearchResults } from '../records/search-results.tsx'
@@ -48,9 +48,10 @@ function loadSummary(topic: string, signal: AbortSignal) {
 function DeadLetterTopics() {
   const { filter: search, ...page } = listParameters()
   const inspect = parameter('inspect') !== ''
-  const query = useGet(
-    '/v1/dead-letters',
-    { query: { search, inspect, ...page } },
+  const query = useFilledPage(
+    { search, inspect, ...page },
+    'topics',
+    (query, signal) => api.GET('/v1/dead-letters', { params: { query }, signal }),
     { refreshMs: inspect ? null : REFRESH_MS },
   )
   const summaries = useRowData(
@@ -59,7 +60,6 @@ function DeadLetterTopics() {
     REFRESH_MS,
   )
   const unused = useContext(UnusedFeatures)
-  const next = query.data?.next
   return (
     <Page
       title="Dead letters"
@@ -81,7 +81,7 @@ function DeadLetterTopics() {
         rows={({ topics }) => topics.map(({ name }) => ({ name, ...summaries.data.get(name) }))}
         rowKey={({ name }) => name}
         empty={
-          <EmptyList title={next ? 'None so far: select Next to check more topics' : 'No dead-letter topics'}>
+          <EmptyList title="No dead-letter topics">
             <p>
               A record that fails after all retries goes to a dead-letter topic. Topics whose names start with
               "dlq." or end in .dlq or .dlt appear here.
@@ -91,16 +91,24 @@ function DeadLetterTopics() {
         columns={[
           { header: 'Topic', cell: ({ name }) => <a href={href(['dead-letters', name])}>{name}</a> },
           {
-            header: 'Pending',
+            header: 'Pending offsets',
             kind: 'number',
-            cell: ({ pending }) => pending && <Badge tone="warning">{formatNumber(pending)}</Badge>,
+            cell: ({ pending, unavailable_count: isPartial }) =>
+              pending || isPartial ? (
+                <Badge tone="warning">
+                  {isPartial && '≥ '}
+                  {formatNumber(pending!)}
+                </Badge>
+              ) : (
+                pending
+              ),
           },
-          { header: 'Records', kind: 'number', cell: ({ records }) => records && formatNumber(records) },
+          { header: 'Offsets', kind: 'number', cell: ({ records }) => records && formatNumber(records) },
           {
             header: 'Latest failure',
             cell: ({ newest_timestamp: time }) => time && <Time value={time} isRelative />,
           },
-          { header: 'Most common reason', kind: 'fill', cell: ({ reasons }) => reasons?.[0]?.reason },
+          { header: 'Most common recent reason', kind: 'fill', cell: ({ reasons }) => reasons?.[0]?.reason },
         ]}
       />
     </Page>
@@ -133,8 +141,8 @@ function DeadLetterPage({ topic }: { readonly topic: string }) {
               </Notice>
             )}
             <Stats>
-              <Stat label="Pending" value={formatNumber(count)} />
-              <Stat label="Redriven" value={formatNumber(records - count)} />
+              <Stat label="Pending offsets" value={formatNumber(count)} note={OFFSETS_NOTE} />
+              <Stat label="Redriven offsets" value={formatNumber(records - count)} />
               <Stat label="Latest failure" value={time && <Time value={time} isRelative />} />
             </Stats>
             <div class="row">

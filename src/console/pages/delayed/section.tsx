@@ -8,7 +8,7 @@ import { useGet } from '../../lib/use-query.ts'
 import { Page, Stat, Stats } from '../../ui/layout.tsx'
 import { Badge, Empty, Loaded, Notice, QueryError } from '../../ui/status.tsx'
 import { EmptyList, Filter, listParameters, PagedTable, Pager, Table } from '../../ui/table.tsx'
-import { Time } from '../../ui/values.tsx'
+import { revealSpaces, Time } from '../../ui/values.tsx'
 import { recordId } from '../records/record-content.ts'
 import { Preview, RecordDetails } from '../records/record-view.tsx'
 import { useRowData } from '../records/use-row-data.ts'
@@ -172,10 +172,13 @@ function DelayedTable({
         }
         bulkActions={(rows) => <CancelDelivery topic={topic} ids={rows.map((row) => row.schedule_id)} />}
         columns={[
-          { header: 'Schedule ID', cell: (row) => row.schedule_id },
+          { header: 'Schedule ID', cell: (row) => revealSpaces(row.schedule_id) },
           { header: 'Due', cell: (row) => <Time value={row.scheduled_for} isRelative /> },
           { header: 'Due at', cell: (row) => <Time value={row.scheduled_for} /> },
-          { header: 'Key', cell: ({ payload }) => payload && <Preview content={payload.key} length={20} /> },
+          {
+            header: 'Key',
+            cell: ({ payload }) => payload && <Preview content={payload.key} keyLength={20} />,
+          },
           {
             header: 'Value',
             kind: 'fill',

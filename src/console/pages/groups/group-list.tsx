@@ -18,8 +18,21 @@ export function formatLag({ lag, unknown_lag_count }: Pick<GroupSummary, 'lag' |
 }
 
 /** The table columns for the lag of a group or of one of its partitions. */
-export const LAG_COLUMNS: readonly Column<Pick<GroupSummary, 'lag' | 'lag_ms' | 'unknown_lag_count'>>[] = [
-  { header: 'Lag', kind: 'number', cell: formatLag },
+export const LAG_COLUMNS: readonly Column<
+  Pick<GroupSummary, 'lag' | 'lag_ms' | 'lost' | 'unknown_lag_count'>
+>[] = [
+  {
+    header: 'Lag',
+    kind: 'number',
+    cell: (row) =>
+      row.lost ? (
+        <>
+          <Badge tone="bad">{formatNumber(row.lost)} lost</Badge> {formatLag(row)}
+        </>
+      ) : (
+        formatLag(row)
+      ),
+  },
   { header: 'Behind by', kind: 'number', cell: ({ lag_ms }) => (lag_ms ? formatDuration(lag_ms) : null) },
 ]
 

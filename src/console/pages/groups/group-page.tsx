@@ -1,11 +1,12 @@
 import type { Group } from '../../../../sdk/javascript/src/client.ts'
-import { formatCompact, formatDuration, formatNumber, ifKnown } from '../../lib/format.ts'
+import { formatCompact, formatCount, formatDuration, formatNumber, ifKnown } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
 import { useGet } from '../../lib/use-query.ts'
 import { Chart, useHistory } from '../../ui/chart.tsx'
 import { Card, Page, Stat, Stats, Tabs } from '../../ui/layout.tsx'
-import { Badge, Empty, Loaded } from '../../ui/status.tsx'
+import { Badge, Empty, Loaded, Notice } from '../../ui/status.tsx'
 import { Table } from '../../ui/table.tsx'
+import { OFFSETS_NOTE } from '../../ui/values.tsx'
 import { ConfigEditor } from '../configs/config-editor.tsx'
 import { DeadLetterSetup } from './dead-letter-setup.tsx'
 import { DeleteGroups, DeleteOffsets } from './group-actions.tsx'
@@ -56,8 +57,13 @@ export function GroupPage({ groupKey }: { readonly groupKey: string }) {
         {(group) => (
           <>
             <LagDiagnosis group={group} trend={trend} />
+            {group.lost && (
+              <Notice tone="bad" title={`Up to ${formatCount(group.lost, 'record')} lost unread`}>
+                Retention or a deletion removed these offsets before the group committed them.
+              </Notice>
+            )}
             <Stats>
-              <Stat label="Lag in records" value={formatLag(group)} />
+              <Stat label="Lag in offsets" value={formatLag(group)} note={OFFSETS_NOTE} />
               <Stat label="Behind by" value={ifKnown(group.lag_ms, formatDuration)} />
               <Stat label="Produced" value={ifKnown(trend?.producedPerSecond, formatRate)} />
               <Stat
@@ -73,7 +79,7 @@ export function GroupPage({ groupKey }: { readonly groupKey: string }) {
               <Chart
                 label="Lag"
                 points={history}
-                series={[{ label: 'Records', tone: 'info', value: ({ sample }) => sample.lag ?? null }]}
+                series={[{ label: 'Offsets', tone: 'info', value: ({ sample }) => sample.lag ?? null }]}
                 format={formatCompact}
               />
             </Card>
@@ -121,7 +127,7 @@ function Partitions({ group }: { readonly group: Group }) {
       {group.partition_count > group.partitions.length && (
         <p class="muted">
           Showing the {formatNumber(group.partitions.length)} largest lags of{' '}
-          {formatNumber(group.partition_count)} partitions.
+          {formatNumber(group.partition_count)} partitions. The rates above cover only these.
         </p>
       )}
       <Table

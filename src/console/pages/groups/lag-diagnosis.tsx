@@ -32,11 +32,11 @@ const TRANSITIONS: Readonly<Record<string, Diagnosis>> = {
 
 /** Returns the URL of the first record of a partition that the group has not committed. */
 export function nextRecordUrl(row: GroupPartition): string {
-  return href(['topics', row.topic, 'records', row.partition, nextOffsetOf(row)])
+  return href(['topics', row.topic, 'records', row.partition, nextOffsetOf(row)], { next: 1 })
 }
 
-function nextOffsetOf({ committed_offset, end_offset = 0, lag = 0 }: GroupPartition): number {
-  return committed_offset ?? end_offset - lag
+function nextOffsetOf({ committed_offset, end_offset = 0, lag = 0, lost = 0 }: GroupPartition): number {
+  return committed_offset === undefined ? end_offset - lag : committed_offset + lost
 }
 
 /**
@@ -71,8 +71,11 @@ export function trendOf(history: readonly { readonly timeMs: number; readonly sa
 
 /** Adds the number of processed records, which in a share group includes some after the start offset. */
 function countersOf(row: GroupPartition) {
-  const { end_offset, lag } = row
-  return { ...row, processed: end_offset === undefined || lag === undefined ? undefined : end_offset - lag }
+  const { end_offset, lag, lost = 0 } = row
+  return {
+    ...row,
+    processed: end_offset === undefined || lag === undefined ? undefined : end_offset - lag - lost,
+  }
 }
 
 /** Explains whether and why a group lags, and what to do next. */
@@ -111,7 +114,7 @@ function diagnoseState({ state, partitions, lag, lag_ms }: Group): Diagnosis | n
       ? [
           'warning',
           'No consumer is running',
-          `The group has ${formatCount(lag, 'record')} to process. Start a consumer with this group ID, or reset the offsets to skip the backlog.`,
+          `The group has up to ${formatCount(lag, 'record')} to process. Start a consumer with this group ID, or reset the offsets to skip the backlog.`,
         ]
       : ['neutral', 'The group is idle', 'It has no members and no records to process.']
   if (lag === 0 || (lag_ms !== undefined && lag_ms <= COMMIT_DELAY_MS))
@@ -129,7 +132,7 @@ function diagnoseTrend({ type, lag = 0, members, partition_count }: Group, trend
   if (trend === null || trend.spanMs < COMMIT_DELAY_MS)
     return [
       'info',
-      `The group is ${formatCount(lag, 'record')} behind`,
+      `The group is up to ${formatCount(lag, 'record')} behind`,
       'Measuring its progress for a few seconds to find the cause…',
     ]
   const { stuck, spanMs, producedPerSecond, consumedPerSecond } = trend

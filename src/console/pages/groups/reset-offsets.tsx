@@ -8,6 +8,7 @@ import { Action, type Form } from '../../ui/action.tsx'
 import { SelectField, TextField, TimeField } from '../../ui/fields.tsx'
 import { Empty, Loaded, Notice } from '../../ui/status.tsx'
 import { Table } from '../../ui/table.tsx'
+import { OFFSETS_NOTE } from '../../ui/values.tsx'
 import { groupName, offsetHeader, partitionName } from './labels.ts'
 
 const TARGETS = {
@@ -162,7 +163,7 @@ function Preview({ group, plan }: { readonly group: Group; readonly plan: Offset
             cell: (row) =>
               group.type === 'share'
                 ? `Delivers ${formatCount(row.lag, 'record')}`
-                : ifKnown(row.committed_offset, (offset) => describeMove(row.new_offset - offset)),
+                : describeMove(row.skipped),
           },
           {
             header: offsetHeader(group),
@@ -173,6 +174,10 @@ function Preview({ group, plan }: { readonly group: Group; readonly plan: Offset
           { header: 'New lag', kind: 'number', cell: ({ lag }) => formatNumber(lag) },
         ]}
       />
+      <p class="muted small">
+        These numbers count offsets. {OFFSETS_NOTE}. Without a commit, they count from the start of the
+        partition.
+      </p>
     </>
   )
 }

@@ -6,13 +6,13 @@ import { formatBytes, formatCount, formatDuration, formatNumber, ifKnown } from 
 import { type Permission, useAllowed } from '../../lib/permissions.ts'
 import { bindParameter, href, navigate, parameter } from '../../lib/router.ts'
 import type { Section } from '../../lib/section.ts'
-import { useGet } from '../../lib/use-query.ts'
+import { useFilledPage, useGet } from '../../lib/use-query.ts'
 import { Action } from '../../ui/action.tsx'
 import { SelectField } from '../../ui/fields.tsx'
 import { Card, Page, Stat, Stats } from '../../ui/layout.tsx'
 import { Empty, Loaded } from '../../ui/status.tsx'
 import { EmptyList, Filter, listParameters, PagedTable, Table } from '../../ui/table.tsx'
-import { Code } from '../../ui/values.tsx'
+import { Code, revealSpaces } from '../../ui/values.tsx'
 
 const TYPE_LABELS = { string: 'String', hash: 'Hash', list: 'List', set: 'Set', zset: 'Sorted set' }
 const NAME_HEADERS = { hash: 'Field', list: 'Index', zset: 'Member' }
@@ -35,9 +35,10 @@ export const KEYSPACE_SECTION: Section = {
 
 function KeyList() {
   const { filter: prefix, ...page } = listParameters()
-  const query = useGet('/v1/keyspace/keys', { query: { prefix, database: selectedDatabase(), ...page } })
+  const query = useFilledPage({ prefix, database: selectedDatabase(), ...page }, 'keys', (query, signal) =>
+    api.GET('/v1/keyspace/keys', { params: { query }, signal }),
+  )
   const seesTotals = useAllowed(['describe', 'cluster'])
-  const next = query.data?.next
   return (
     <Page
       title="Redis keys"
@@ -51,14 +52,11 @@ function KeyList() {
       <PagedTable
         label="Keys"
         query={query}
-        rows={({ keys }) => keys}
+        rows={({ keys }) => keys.toSorted((a, b) => (a.name < b.name ? -1 : 1))}
         rowKey={({ name }) => name}
         empty={
-          next || page.cursor ? (
-            <Empty title="No matches in this part of the keyspace">
-              {next && <p>Select Next to continue the scan.</p>}
-              {prefix && <a href={keyHref(prefix)}>Open the key with exactly this name</a>}
-            </Empty>
+          page.cursor ? (
+            <Empty title="No more keys" />
           ) : (
             <EmptyList title={`No keys yet in database ${selectedDatabase()}`}>
               <p>
@@ -71,7 +69,7 @@ function KeyList() {
           {
             header: 'Key',
             kind: 'fill',
-            cell: ({ name }) => <a href={keyHref(name)}>{name || EMPTY_KEY_LABEL}</a>,
+            cell: ({ name }) => <a href={keyHref(name)}>{revealSpaces(name) || EMPTY_KEY_LABEL}</a>,
           },
           { header: 'Type', cell: ({ type }) => TYPE_LABELS[type] },
           { header: 'Expires in', kind: 'number', cell: formatExpiry },
@@ -98,7 +96,7 @@ function Totals() {
     <Loaded query={query}>
       {(size) => (
         <Stats>
-          <Stat label="Keys" value={formatNumber(size.keys)} />
+          <Stat label="Keys in all databases" value={formatNumber(size.keys)} />
           <Stat label="Keys with a TTL" value={formatNumber(size.expiring_keys)} />
           <Stat
             label="Memory"
@@ -121,7 +119,7 @@ function KeyPage({ name }: { readonly name: string }) {
   const query = useGet('/v1/keyspace/key', params)
   return (
     <Page
-      title={name || EMPTY_KEY_LABEL}
+      title={revealSpaces(name) || EMPTY_KEY_LABEL}
       parents={[['Redis keys', href(['keyspace'], list)]]}
       actions={
         <Action
@@ -172,9 +170,13 @@ function Value({ type, elements }: RedisKey) {
         type !== 'set' && {
           header: NAME_HEADERS[type],
           kind: 'wrap',
-          cell: ([index, { name }]) => name ?? index,
+          cell: ([index, { name }]) => (name === undefined ? index : revealSpaces(name)),
         },
-        { header: VALUE_HEADERS[type], kind: 'wrap', cell: ([, { value }]) => value },
+        {
+          header: VALUE_HEADERS[type],
+          kind: 'wrap',
+          cell: ([, { value }]) => (type === 'hash' ? value : revealSpaces(value)),
+        },
       ]}
     />
   )

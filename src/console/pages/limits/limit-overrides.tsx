@@ -9,7 +9,7 @@ import { Action } from '../../ui/action.tsx'
 import { TextField } from '../../ui/fields.tsx'
 import { Card } from '../../ui/layout.tsx'
 import { EmptyList, Filter, listParameters, PagedTable } from '../../ui/table.tsx'
-import { Time } from '../../ui/values.tsx'
+import { revealSpaces, Time } from '../../ui/values.tsx'
 
 interface OverridesProps {
   readonly domain: string
@@ -41,7 +41,7 @@ export function Overrides({ domain, limit }: OverridesProps) {
         rowKey={({ key }) => key}
         empty={<EmptyList title="Every key has the same limit" />}
         columns={[
-          { header: 'Key', kind: 'fill', cell: ({ key }) => key },
+          { header: 'Key', kind: 'fill', cell: ({ key }) => revealSpaces(key) },
           { header: 'Limit', kind: 'number', cell: (own) => formatAllowance({ ...limit, limit: own.limit }) },
           { header: 'Burst', kind: 'number', cell: ({ burst }) => burst && formatNumber(burst) },
           { header: 'Expires', cell: ({ expires_at_ms: ms }) => (ms ? <Time value={ms} /> : 'Never') },

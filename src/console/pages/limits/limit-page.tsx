@@ -1,8 +1,12 @@
 import { useMemo } from 'preact/hooks'
-import type { LimitWithCounts } from '../../../../sdk/javascript/src/client.ts'
+import type {
+  BatchCheckResponse,
+  BatchCheckResult,
+  LimitWithCounts,
+} from '../../../../sdk/javascript/src/client.ts'
 import { API_URL, api } from '../../lib/api.ts'
 import { shellQuote } from '../../lib/cli-command.ts'
-import { formatCompact, formatNumber } from '../../lib/format.ts'
+import { formatCompact, formatDuration, formatNumber } from '../../lib/format.ts'
 import { href, parameter, setParameters } from '../../lib/router.ts'
 import { useGet, useQuery } from '../../lib/use-query.ts'
 import { withVersion } from '../../lib/versions.ts'
@@ -11,8 +15,8 @@ import { Segmented } from '../../ui/fields.tsx'
 import { Card, Page, Properties, Stat, Stats } from '../../ui/layout.tsx'
 import { Requires } from '../../ui/requires.tsx'
 import { Badge, Empty, Loaded, Notice } from '../../ui/status.tsx'
-import { LoadedTable } from '../../ui/table.tsx'
-import { Code } from '../../ui/values.tsx'
+import { Filter, LoadedTable } from '../../ui/table.tsx'
+import { Code, revealSpaces } from '../../ui/values.tsx'
 import { DeleteLimit, KeyActions, type LimitRef, TestLimit } from './limit-actions.tsx'
 import { ALGORITHMS, formatPairs, SaveLimit } from './limit-form.tsx'
 import { formatAllowance, Overrides, SaveOverride } from './limit-overrides.tsx'
@@ -20,6 +24,7 @@ import { formatAllowance, Overrides, SaveOverride } from './limit-overrides.tsx'
 /** The polling interval of the rate limit charts. */
 export const LIVE = { refreshMs: 1_000 }
 const TOP_KEY_COUNT = 20
+const SINCE_RESTART = 'Since restart or failover'
 
 export function LimitBadges({ limit }: { readonly limit: LimitWithCounts }) {
   return limit.shadow ? <Badge tone="warning">Shadow mode</Badge> : null
@@ -63,14 +68,20 @@ export function LimitPage(props: LimitRef) {
             )}
             <Stats>
               <Stat label="Limit per key" value={formatAllowance(limit)} />
-              <Stat label="Allowed" value={formatNumber(limit.counts.allowed)} />
+              <Stat label="Allowed" value={formatNumber(limit.counts.allowed)} note={SINCE_RESTART} />
               <Stat
                 label={limit.shadow ? 'Would be denied' : 'Denied'}
                 value={formatNumber(limit.shadow ? limit.counts.shadow : limit.counts.rejected)}
+                note={SINCE_RESTART}
               />
               <Stat label="Tracked keys" value={formatNumber(limit.counts.keys)} />
             </Stats>
             <ChecksChart of={limit} />
+            {!limit.envoy && (
+              <Requires permission={['write', 'limit', domain]}>
+                <KeyLookup {...props} isShadow={limit.shadow === true} />
+              </Requires>
+            )}
             <Requires permission={['read', 'limit', domain]}>
               <TopKeys domain={domain} limit={limit} />
               <Overrides domain={domain} limit={limit} />
@@ -111,6 +122,49 @@ export function ChecksChart({ of }: { readonly of: LimitWithCounts | LimitWithCo
   )
 }
 
+/** Shows the state of any key, with a check that costs nothing. Top keys lists only the recent ones. */
+function KeyLookup({ name, domain, isShadow }: LimitRef & { readonly isShadow: boolean }) {
+  const key = parameter('key')
+  // A single check would report a blocked key with an error status.
+  const request = { params: { query: { domain } }, body: [{ name, key, cost: 0 }] }
+  const query = useQuery(
+    key ? [request] : null,
+    (signal) => api.POST('/v1/limit-checks', { ...request, signal }),
+    { debounceMs: 200 },
+  )
+  return (
+    <Card title="Find a key" actions={<Filter label="The whole key" name="key" />}>
+      {key && (
+        <LoadedTable
+          label="Key"
+          query={query}
+          rows={(data) => (data as BatchCheckResponse).results}
+          rowKey={() => key}
+          columns={[
+            { header: 'Key', kind: 'fill', cell: () => revealSpaces(key) },
+            {
+              header: 'State',
+              cell: (result) => result.error ?? (isShadow ? 'Allowed in shadow mode' : stateOf(result)),
+            },
+            { header: 'Remaining', kind: 'number', cell: ({ remaining }) => remaining },
+            {
+              header: 'Full again in',
+              kind: 'number',
+              cell: ({ reset_ms }) => (reset_ms ? formatDuration(reset_ms) : null),
+            },
+          ]}
+          rowActions={() => <KeyActions name={name} domain={domain} limitKey={key} isShadow={isShadow} />}
+        />
+      )}
+    </Card>
+  )
+}
+
+function stateOf({ allowed, remaining, retry_after_ms: waitMs }: BatchCheckResult) {
+  if (!allowed) return <Badge tone="bad">Denied for {formatDuration(waitMs ?? 0)}</Badge>
+  return remaining === 0 ? <Badge tone="warning">Exhausted</Badge> : <Badge tone="good">Allowed</Badge>
+}
+
 function TopKeys({ limit, domain }: { readonly limit: LimitWithCounts; readonly domain: string }) {
   const { name } = limit
   const by = parameter('by') === 'rejected' ? 'rejected' : 'used'
@@ -118,7 +172,7 @@ function TopKeys({ limit, domain }: { readonly limit: LimitWithCounts; readonly 
   return (
     <Card
       title="Top keys"
-      description="In the last one to two minutes"
+      description="Units of cost in the last one to two minutes"
       actions={
         <Segmented
           label="Order"
@@ -139,7 +193,7 @@ function TopKeys({ limit, domain }: { readonly limit: LimitWithCounts; readonly 
           </Empty>
         }
         columns={[
-          { header: 'Key', kind: 'fill', cell: ({ key }) => key || null },
+          { header: 'Key', kind: 'fill', cell: ({ key }) => revealSpaces(key) || null },
           {
             header: 'Override',
             kind: 'number',

@@ -112,6 +112,7 @@ function DomainLimits({ domain }: { readonly domain: string }) {
               { header: 'Denied', kind: 'number', cell: ({ counts }) => formatNumber(counts.rejected) },
             ]}
           />
+          <p class="muted small">Allowed and Denied count checks since the last restart or failover.</p>
           <ChecksChart of={limits} />
         </>
       )}

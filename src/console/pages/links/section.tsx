@@ -59,7 +59,7 @@ const timeLag = ({ state, lag_seconds }: Progress) =>
 
 const PROGRESS_COLUMNS: readonly Column<Progress>[] = [
   { header: 'State', cell: stateOf },
-  { header: 'Lag in records', kind: 'number', cell: recordLag },
+  { header: 'Lag in offsets', kind: 'number', cell: recordLag },
   { header: 'A failover loses', kind: 'number', cell: timeLag },
 ]
 

@@ -55,9 +55,10 @@ function LockList() {
           },
           { header: 'Waiting', kind: 'number', cell: ({ waiting }) => formatNumber(waiting) },
           {
-            header: 'Expires in',
+            header: 'Last lease expires in',
             kind: 'number',
-            cell: ({ holders }) => holders[0] && formatDuration(holders[0].expires_in_ms),
+            cell: ({ holders }) =>
+              holders[0] && formatDuration(Math.max(...holders.map((holder) => holder.expires_in_ms))),
           },
         ]}
       />
@@ -97,7 +98,12 @@ function LockPage({ name }: { readonly name: string }) {
                 rowActions={({ token }) => <HolderActions name={name} token={token} />}
               />
             </Card>
-            <Card title="Waiters">
+            <Card
+              title="Waiters"
+              description={
+                waiting > waiters.length && `The first ${waiters.length} of ${formatNumber(waiting)}`
+              }
+            >
               <Table
                 label="Waiters"
                 rows={[...waiters.entries()]}

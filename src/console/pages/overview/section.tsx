@@ -108,7 +108,12 @@ function KafkaTraffic({ points }: { readonly points: RateHistory }) {
       )}
       <Stats>
         <CountStat label="Topics" count={topics.data?.total} url={href(['topics'])} />
-        <CountStat label="Consumer groups" count={groups.data?.total} url={href(['groups'])} />
+        <CountStat
+          label="Consumer groups"
+          count={groups.data?.total}
+          isPartial={groups.data?.complete === false}
+          url={href(['groups'])}
+        />
         {seesCluster && (
           <>
             <CountStat
@@ -129,13 +134,15 @@ function KafkaTraffic({ points }: { readonly points: RateHistory }) {
 function CountStat({
   label,
   count,
+  isPartial,
   url,
 }: {
   readonly label: string
   readonly count: number | undefined
+  readonly isPartial?: boolean
   readonly url: string
 }) {
-  const text = formatNumber(count ?? 0)
+  const text = (isPartial ? '≥ ' : '') + formatNumber(count ?? 0)
   return (
     <Stat
       label={label}

@@ -102,7 +102,7 @@ function RecordTable({ rows }: { readonly rows: readonly FoundRecord[] }) {
       columns={[
         { header: 'Partition/offset', cell: RecordLink },
         { header: 'Time', cell: RecordTime },
-        { header: 'Key', cell: ({ key }) => <Preview content={key} length={36} /> },
+        { header: 'Key', cell: ({ key }) => <Preview content={key} keyLength={36} /> },
         { header: 'Value', kind: 'fill', cell: ({ value }) => <Preview content={value} /> },
         { header: 'Size', kind: 'number', cell: ({ value_bytes }) => formatBytes(value_bytes) },
       ]}

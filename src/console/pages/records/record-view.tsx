@@ -1,12 +1,12 @@
 import { useMemo, useState } from 'preact/hooks'
 import type { FoundRecord, StoredRecord } from '../../../../sdk/javascript/src/client.ts'
 import { formatBytes } from '../../lib/format.ts'
-import { href } from '../../lib/router.ts'
+import { href, parameter } from '../../lib/router.ts'
 import { useGet } from '../../lib/use-query.ts'
 import { Segmented } from '../../ui/fields.tsx'
 import { Card, Page, Properties } from '../../ui/layout.tsx'
 import { Badge, Loaded } from '../../ui/status.tsx'
-import { Code, Time } from '../../ui/values.tsx'
+import { Code, revealSpaces, Time } from '../../ui/values.tsx'
 import { ResendRecord } from './produce-actions.tsx'
 import { bytesOf, type Content, hexDump, recordId, toHex } from './record-content.ts'
 
@@ -25,10 +25,15 @@ export function RecordTime({ timestamp }: Pick<StoredRecord, 'timestamp'>) {
 }
 
 /** The start of a key or value, on one line. */
-export function Preview({ content, length = 200 }: { readonly content: Content; readonly length?: number }) {
+export function Preview({ content, keyLength }: { readonly content: Content; readonly keyLength?: number }) {
+  const length = keyLength ?? 200
   if (!content) return <span class="muted">{content === null ? 'null' : 'empty'}</span>
   const isText = typeof content === 'string'
-  const text = isText ? content : toHex(bytesOf(content).subarray(0, length))
+  const text = isText
+    ? keyLength
+      ? revealSpaces(content)
+      : content
+    : toHex(bytesOf(content).subarray(0, length))
   return (
     <>
       {!isText && <Badge>binary</Badge>}{' '}
@@ -37,8 +42,15 @@ export function Preview({ content, length = 200 }: { readonly content: Content; 
   )
 }
 
-/** The page of one record. */
-export function RecordPage({ topic, partition, offset }: RecordAddress) {
+/** The page of one record. With the query parameter `next`, it is the first record at or after the offset. */
+export function RecordPage({ topic, partition, offset: wanted }: RecordAddress) {
+  const query = { partition, offset: wanted, direction: 'forward', limit: 1 } as const
+  const isNext = parameter('next') !== ''
+  const next = useGet('/v1/topics/{topic}/records/search', isNext ? { path: { topic }, query } : null, {
+    refreshMs: null,
+  })
+  if (isNext && next.data === undefined) return <Loaded query={next}>{() => null}</Loaded>
+  const offset = next.data?.records[0]?.offset ?? wanted
   return (
     <Page
       title={`Record ${recordId({ partition, offset })}`}

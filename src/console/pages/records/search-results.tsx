@@ -35,6 +35,7 @@ export function SearchResults<Row>({ query, load, isLive = false, empty, childre
     <Loaded query={{ data: search.page, error: search.error }}>
       {({ records, total, skipped: [skipped], unavailable_partitions: unavailable, ...page }) => {
         const edges = [page.preceding > 0 && page.previous, page.remaining > 0 && page.next]
+        const isTopicEmpty = total === 0 && query.timestamp === undefined
         const labels = isOldestFirst ? ['Older', 'Newer'] : ['Newer', 'Older']
         return (
           <>
@@ -56,9 +57,9 @@ export function SearchResults<Row>({ query, load, isLive = false, empty, childre
               </Notice>
             )}
             {isLive ? <LiveStatus {...search} /> : total > 0 && <SearchStatus {...search} />}
-            {total === 0 && unavailable.length === 0 && empty}
+            {isTopicEmpty && unavailable.length === 0 && empty}
             {records.length > 0 && children(isBack ? records.toReversed() : records)}
-            {records.length === 0 && total > 0 && search.isDone && (
+            {records.length === 0 && !isTopicEmpty && search.isDone && (
               <Empty title="No records match">
                 <p>Searches are case-sensitive. Check the filters and the start position.</p>
               </Empty>

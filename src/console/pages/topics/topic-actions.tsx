@@ -8,6 +8,7 @@ import { Action, type Form } from '../../ui/action.tsx'
 import { SelectField, TextField, TimeField } from '../../ui/fields.tsx'
 import { Collapsible } from '../../ui/layout.tsx'
 import { Loaded, Notice } from '../../ui/status.tsx'
+import { OFFSETS_NOTE } from '../../ui/values.tsx'
 import { reloadRecords } from '../records/use-record-search.ts'
 
 const NEW_TOPIC = { name: '', partitions: '', replicas: '', retention: '', cleanup: '', configs: '' }
@@ -201,7 +202,9 @@ export function DeleteRecords({ topic, count }: TopicProps) {
         {isComplete && (
           <Loaded query={preview}>
             {({ record_count }) => (
-              <Notice tone="warning">This permanently deletes {formatCount(record_count, 'record')}.</Notice>
+              <Notice tone="warning">
+                This permanently deletes the records at {formatCount(record_count, 'offset')}. {OFFSETS_NOTE}.
+              </Notice>
             )}
           </Loaded>
         )}

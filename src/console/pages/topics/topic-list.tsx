@@ -21,7 +21,7 @@ const COLUMNS: readonly Column<TopicSummary>[] = [
   },
   { header: 'Partitions', kind: 'number', cell: (topic) => formatNumber(topic.partition_count) },
   { header: 'Replicas', kind: 'number', cell: (topic) => topic.replication_factor },
-  { header: 'Records', kind: 'number', cell: (topic) => ifKnown(topic.record_count, formatNumber) },
+  { header: 'Offsets', kind: 'number', cell: (topic) => ifKnown(topic.record_count, formatNumber) },
   { header: 'Size', kind: 'number', cell: (topic) => ifKnown(topic.size_bytes, formatBytes) },
   { header: 'Archived', kind: 'number', cell: (topic) => formatArchivedBytes(topic.archived_bytes) },
   {

@@ -5,6 +5,7 @@ import { useGet } from '../../lib/use-query.ts'
 import { Page, Stat, Stats, Tabs } from '../../ui/layout.tsx'
 import { Badge, Loaded } from '../../ui/status.tsx'
 import { type Column, Pager, Table } from '../../ui/table.tsx'
+import { OFFSETS_NOTE } from '../../ui/values.tsx'
 import { TopicAccess } from '../access/acls.tsx'
 import { BrokerLink } from '../cluster/brokers.tsx'
 import { ConfigEditor } from '../configs/config-editor.tsx'
@@ -35,7 +36,7 @@ const PARTITION_COLUMNS: readonly Column<TopicPartition>[] = [
   },
   { header: 'Start offset', kind: 'number', cell: (row) => ifKnown(row.start_offset, formatNumber) },
   { header: 'End offset', kind: 'number', cell: (row) => ifKnown(row.end_offset, formatNumber) },
-  { header: 'Records', kind: 'number', cell: (row) => ifKnown(row.record_count, formatNumber) },
+  { header: 'Offsets', kind: 'number', cell: (row) => ifKnown(row.record_count, formatNumber) },
   { header: 'Size', kind: 'number', cell: (row) => ifKnown(row.size_bytes, formatBytes) },
   { header: 'Archived', kind: 'number', cell: (row) => formatArchivedBytes(row.archived_bytes) },
 ]
@@ -65,8 +66,8 @@ export function TopicPage({ topic }: { readonly topic: string }) {
         {({ partitions, ...summary }) => (
           <>
             <Stats>
-              <Stat label="Records" value={ifKnown(summary.record_count, formatNumber)} />
-              <Stat label="Size" value={ifKnown(summary.size_bytes, formatBytes)} />
+              <Stat label="Offsets" value={ifKnown(summary.record_count, formatNumber)} note={OFFSETS_NOTE} />
+              <Stat label="Size" value={ifKnown(summary.size_bytes, formatBytes)} note="Of one replica" />
               {summary.archived_bytes !== undefined && (
                 <Stat label="Archived" value={formatArchivedBytes(summary.archived_bytes)} />
               )}

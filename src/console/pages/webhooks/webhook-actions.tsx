@@ -207,7 +207,7 @@ export function Replay({ id, label = 'Replay' }: { readonly id: string; readonly
               : 'The topics have no records in this time range.'}
           </Notice>
         ) : (
-          <Notice tone="good" title={`${formatCount(offsets, 'record')} queued`}>
+          <Notice tone="good" title={`Up to ${formatCount(offsets, 'record')} queued`}>
             The webhook's filter still applies. Delivery waits while the webhook is stopped or its circuit
             breaker is open.
           </Notice>

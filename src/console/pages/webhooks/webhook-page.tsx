@@ -147,8 +147,10 @@ function Counters({ webhook: { id, state, breaker } }: Props) {
     <Stats>
       <Stat
         label="Backlog"
-        value={formatNumber(state.waiting + (state.lag ?? 0))}
-        note={`${formatNumber(state.waiting)} queued, ${state.lag === null ? 'unknown' : formatNumber(state.lag)} unread`}
+        value={
+          state.lag === null ? `≥ ${formatNumber(state.waiting)}` : formatNumber(state.waiting + state.lag)
+        }
+        note={`${formatNumber(state.waiting)} queued, ${state.lag === null ? 'unknown' : formatNumber(state.lag)} unread offsets`}
       />
       <Stat label="Delivered" value={formatNumber(state.delivered)} note={note} />
       <Stat label="Failed attempts" value={formatNumber(state.failed)} note={note} />

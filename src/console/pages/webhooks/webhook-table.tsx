@@ -65,6 +65,9 @@ export function WebhookTable({ tenant }: { readonly tenant?: string }) {
           { header: 'Dead-lettered', kind: 'number', cell: ({ state }) => formatNumber(state.dead) },
         ]}
       />
+      {list.data?.webhooks[0] && (
+        <p class="muted small">The last three columns count since the last restart or failover.</p>
+      )}
     </>
   )
 }

@@ -76,7 +76,7 @@ export class CounterRouter {
     namespace: string,
     name: string,
     windowS: number | null = null,
-    options: Pick<CounterQuery, 'sketch' | 'sinceS'> = {},
+    options: Pick<CounterQuery, 'sketch' | 'sinceS' | 'historyS'> = {},
   ): Promise<CounterValue | Rejected> {
     if (await this.#port.isUnused()) return { value: null, offsets: null, window: null }
     const found = this.#port.sourceTopics?.find(namespace) ?? null

@@ -153,9 +153,10 @@ const getCounter = defineRoute('GET', '/v1/counters/:namespace/:name', {
   async handle({ parameters, query, isAllowed }, counters: CounterRouter) {
     const { namespace, name } = parameters
     const windowS = parseWindowSeconds(query.window)
-    const { value, offsets, window } = await readCounter(counters, parameters, {
+    const { value, offsets, window, history } = await readCounter(counters, parameters, {
       mode: query.mode,
       windowS,
+      historyS: parseWindowSeconds(query.history),
       isAllowed,
     })
     if (value === null) return counterNotFound(namespace, name)
@@ -163,6 +164,9 @@ const getCounter = defineRoute('GET', '/v1/counters/:namespace/:name', {
       name,
       value: String(value),
       ...(window && { window: { value: String(window.sum), since_ms: window.sinceS * 1_000 } }),
+      ...(history && {
+        history: history.map(([startS, sum]) => ({ value: String(sum), since_ms: startS * 1_000 })),
+      }),
       ...(await counters.progressFields(namespace, offsets)),
     })
   },
@@ -178,7 +182,7 @@ export function parseWindowSeconds(duration: string | undefined): number | null 
 }
 
 /** How to read a counter. `exact` first waits until all records in its source topic have been counted. */
-interface ReadOptions extends Partial<Pick<CounterQuery, 'sketch' | 'sinceS' | 'windowS'>> {
+interface ReadOptions extends Partial<Pick<CounterQuery, 'sketch' | 'sinceS' | 'windowS' | 'historyS'>> {
   readonly mode: 'latest' | 'exact'
   /** The caller's permissions. Starting to track windows changes the counter, so it needs `write`. */
   readonly isAllowed?: HttpRequest['isAllowed']

@@ -124,6 +124,9 @@ export const GET_COUNTER_QUERY = {
     { default: 'latest' },
   ),
   window: duration('Also return the amount added to the counter in this recent time window, such as `5m`.'),
+  history: duration(
+    'Also return the amounts added per second (up to `2m`), minute (`2h`), hour (`3d`) or day in this recent time window. Unlike `window`, it does not start the tracking of windows.',
+  ),
 } as const
 
 /** The response fields that report how far a counter's source topic has been counted. */
@@ -158,6 +161,16 @@ export const COUNTER_DETAILS_SCHEMA = object('CounterDetails', {
         since_ms: integer("The start of the counter's time window, in milliseconds since the Unix epoch."),
       },
     }),
+    history: arrayOf(
+      object('BucketSum', {
+        description: 'The amount added to the counter from `since_ms` until the next entry.',
+        properties: {
+          value: COUNTER_VALUE_SCHEMA,
+          since_ms: integer('In milliseconds since the Unix epoch.'),
+        },
+      }),
+      'The requested history, oldest first. Omitted if the counter does not track time windows.',
+    ),
     ...SOURCE_PROGRESS_PROPERTIES,
   },
   required: ['name', 'value'],

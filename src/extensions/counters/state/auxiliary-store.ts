@@ -9,7 +9,7 @@ import { LocalEpochs } from './multi-cluster/local-epochs.ts'
 import type { NamespaceState } from './namespace-state.ts'
 import { applyDistinctWindowEvent, removeDistinctWindow } from './windows/distinct-window-store.ts'
 import { CalendarCache } from './windows/window-changes.ts'
-import { WindowSums, type WindowTotal } from './windows/window-sums.ts'
+import { type BucketSum, WindowSums, type WindowTotal } from './windows/window-sums.ts'
 
 /** The estimated memory of one counter's last-changed timestamp. */
 const TOUCH_BYTES = 72
@@ -39,6 +39,12 @@ export class AuxiliaryStore {
   sumOver(stored: NamespaceState, name: string, windowS: number, wallMs: number): WindowTotal | null {
     const sums = stored.windowSums.get(name)
     return sums?.sumOver(windowS, Math.floor(wallMs / 1_000), this.#calendars.daysIn(sums.zone)) ?? null
+  }
+
+  /** Like `sumOver`, but returns the sum of each time bucket. */
+  history(stored: NamespaceState, name: string, windowS: number, wallMs: number): BucketSum[] | null {
+    const sums = stored.windowSums.get(name)
+    return sums?.history(windowS, Math.floor(wallMs / 1_000), this.#calendars.daysIn(sums.zone)) ?? null
   }
 
   /** Applies a log event to a counter namespace. Ignores event types that this store does not handle. */

@@ -17,7 +17,7 @@ import type {
 } from './settings/settings-command.ts'
 import type { SketchKind } from './sketches/sketch-kind.ts'
 import type { DistinctWindow } from './windows/distinct-window-store.ts'
-import type { WindowTotal } from './windows/window-sums.ts'
+import type { BucketSum, WindowTotal } from './windows/window-sums.ts'
 
 /** A command for the counter state machine. */
 export type CounterCommand =
@@ -67,6 +67,8 @@ export interface CounterQuery {
   readonly source: SourceTopic | null
   /** The duration in seconds of the time window to sum, or null for no window. */
   readonly windowS: number | null
+  /** The duration in seconds for which to return the time buckets. */
+  readonly historyS?: number | null
   /** The kind of sketch to return with the value. */
   readonly sketch?: SketchKind
   /** The earliest allowed start of a distinct-count window, in Unix seconds. */
@@ -86,6 +88,8 @@ export interface CounterValue {
    * counter.
    */
   readonly window: WindowTotal | null
+  /** The requested time buckets, if windows are tracked for the counter. */
+  readonly history?: readonly BucketSum[]
   /** The requested sketch, serialized. */
   readonly encoded?: Buffer
   /**

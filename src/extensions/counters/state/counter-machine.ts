@@ -297,12 +297,13 @@ export class CounterMachine
   }
 
   query(query: CounterQuery, context: ServiceContext): CounterValue {
-    const { namespace, name, source, windowS, sketch, sinceS = 0 } = query
+    const { namespace, name, source, windowS, historyS, sketch, sinceS = 0 } = query
     const stored = this.#namespaces.get(namespace)
     const window =
       stored && windowS !== null ? this.#auxiliary.sumOver(stored, name, windowS, context.wallMs) : null
     const offsets = source && countedOffsets(source, context)
-    const found = { ...this.#value(namespace, name, context), offsets, window }
+    const history = stored && historyS && this.#auxiliary.history(stored, name, historyS, context.wallMs)
+    const found = { ...this.#value(namespace, name, context), offsets, window, ...(history && { history }) }
     if (sketch === undefined) return found
     const withSketch = { ...found, encoded: this.#sketches.encode(sketch, namespace, name) }
     if (sketch !== 'uniques' || window === null) return withSketch

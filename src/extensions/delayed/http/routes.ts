@@ -1,3 +1,5 @@
+import { sumBy } from '../../../base/collections.ts'
+import { sleep } from '../../../base/timing.ts'
 import { bindRoutes, defineRoute } from '../../../endpoint/define-route.ts'
 import { defineProblems, failWith, type ProblemResponse } from '../../../endpoint/http-problem.ts'
 import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
@@ -31,7 +33,7 @@ const SCHEDULE_ID = string(
 
 /** Pagination parameters for listing pending delayed records. */
 const DELAYED_LIST_QUERY = {
-  cursor: { ...CURSOR_SCHEMA, pattern: '^(\\d{1,9}-\\d{1,15})?$' },
+  cursor: { ...CURSOR_SCHEMA, pattern: '^(-?\\d{1,16}_\\d{1,9}_\\d{1,15})?$' },
   limit: integer('The maximum number of delayed records per page. Use 0 to get only their total count.', {
     minimum: 0,
     maximum: 1_000,
@@ -57,7 +59,7 @@ const DELAYED_PAGE_SCHEMA = object('DelayedPage', {
           scheduled_for: string('When the delayed record is due for delivery.'),
         },
       }),
-      description: 'The pending delayed records, sorted by partition and offset.',
+      description: 'The pending delayed records, sorted by due time, partition and offset.',
     },
     next: NEXT_PAGE_SCHEMA,
     ...ownershipProperties('delivery'),
@@ -110,39 +112,65 @@ const listDelayed = defineRoute('GET', '/v1/delayed/:topic', {
   parameters: DELAY_TOPIC_PARAMETER,
   query: DELAYED_LIST_QUERY,
   responseSchemas: { 200: DELAYED_PAGE_SCHEMA },
-  async handle({ parameters: { topic }, query: { cursor, limit } }, port: DelayedPort) {
+  async handle({ parameters: { topic }, query: { cursor, limit }, aborted }, port: DelayedPort) {
     const { topicId, partitionCount, owner, denial } = findDelayTopic(port, topic)
-    const [fromPartition, fromOffset] = cursor === '' ? [0, 0] : cursor.split('-').map(Number)
-    const read = async (partition: number, from: number, countMax: number): Promise<PartitionPage> => {
-      const queue = { topicId, partition }
-      // The log start offset excludes deleted records, even if the state machine has not processed the deletion.
-      const end =
-        (await port.sourceTopics!.endOf(queue, Number.MAX_SAFE_INTEGER)) ?? failWith(unavailable(topic))
+    const queues = Array.from({ length: partitionCount }, (_, partition) => ({ topicId, partition }))
+    const read = async (query: PendingRecordsQuery): Promise<PartitionPage> => {
       if (await port.isUnused()) return { count: 0, records: [] }
-      const query = { queue, startOffset: end.startOffset, fromOffset: from, countMax }
-      const page = await port.query(delayQueueKey(queue), query)
+      const page = await port.query(delayQueueKey(query.queue), query)
       return isRejected(page) ? failWith(unavailable(topic)) : (page as PartitionPage)
     }
-    const totals = await Promise.all(Array.from({ length: partitionCount }, (_, index) => read(index, 0, 0)))
-    const waiting = totals.reduce((sum, { count }) => sum + count, 0)
+    const totals = await Promise.all(
+      queues.map(async (queue) => {
+        // The log start offset excludes deleted records, even if the state machine has not processed the deletion.
+        const { startOffset } =
+          (await port.sourceTopics!.endOf(queue, Number.MAX_SAFE_INTEGER)) ?? failWith(unavailable(topic))
+        const { count } = await read({ queue, startOffset, fromOffset: 0, countMax: 0 })
+        return { queue, startOffset, count }
+      }),
+    )
+    const waiting = sumBy(totals, ({ count }) => count)
     // A topic whose delayed.target was removed is listed until its last pending record is dead-lettered.
     if (waiting === 0 && port.sourceTopics!.find(topic) === null) return notADelayTopic(topic)
-    const records = []
-    let next: string | null = null
-    for (let partition = fromPartition!; partition < partitionCount && next === null; partition++) {
-      if (limit === 0 || totals[partition]!.count === 0) continue
-      const from = partition === fromPartition ? fromOffset! : 0
-      // Fetch one extra record to detect a next page.
-      const page = await read(partition, from, limit - records.length + 1)
-      for (const { name, offset, dueMs } of page.records) {
-        const scheduledFor = new Date(dueMs).toISOString()
-        if (records.length === limit) next = `${partition}-${offset}`
-        else records.push({ schedule_id: name, partition, offset, scheduled_for: scheduledFor })
+    let found: (PartitionPage['records'][number] & { readonly partition: number })[] = []
+    for (const { queue, startOffset } of totals.filter(({ count }) => limit > 0 && count > 0)) {
+      const { partition } = queue
+      // One extra record detects a next page.
+      const query = {
+        queue,
+        startOffset,
+        countMax: limit + 1,
+        ...(cursor && { first: firstAt(cursor, partition) }),
+      }
+      for (let fromOffset: number | undefined = 0; fromOffset !== undefined && !aborted.aborted; ) {
+        const page = await read({ ...query, fromOffset })
+        // The sort is stable, so equal due times stay in the order of partition and offset.
+        found = found
+          .concat(page.records.map((record) => ({ ...record, partition })))
+          .sort((a, b) => a.dueMs - b.dueMs)
+          .slice(0, limit + 1)
+        fromOffset = page.nextOffset
+        await sleep(port.environment!, 0)
       }
     }
+    const records = found.slice(0, limit).map(({ name, partition, offset, dueMs }) => ({
+      schedule_id: name,
+      partition,
+      offset,
+      scheduled_for: new Date(dueMs).toISOString(),
+    }))
+    const extra = found[limit]
+    const next = extra ? `${extra.dueMs}_${extra.partition}_${extra.offset}` : null
     return jsonResponse(200, { waiting, records, next, ...ownershipFields(owner, denial) })
   },
 })
+
+/** Returns where a page starts in one partition. The cursor has the due time, partition and offset of a record. */
+function firstAt(cursor: string, partition: number) {
+  const [dueMs = 0, cursorPartition = 0, offset = 0] = cursor.split('_').map(Number)
+  if (partition === cursorPartition) return { dueMs, offset }
+  return { dueMs, offset: partition < cursorPartition ? Number.MAX_SAFE_INTEGER : 0 }
+}
 
 const cancelDelayed = defineRoute('DELETE', '/v1/delayed/:topic/:schedule_id', {
   requires: { operation: 'write', type: 'topic', nameParameter: 'topic' },

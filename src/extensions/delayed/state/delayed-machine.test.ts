@@ -55,6 +55,20 @@ function listPending(machine: DelayedMachine) {
   return machine.query(NEXT_PAGE)
 }
 
+it('lists the records that are due first, and examines a long queue in steps', () => {
+  const { machine, enqueue } = createFixture()
+  enqueue(Array.from({ length: 20_003 }, (_, offset) => [offset, 20_000 - Math.floor(offset / 2)]).flat())
+  const query = { ...NEXT_PAGE, countMax: 3, first: { dueMs: 10_000, offset: 20_001 } }
+  expect(machine.query(query)).toMatchObject({
+    records: [{ offset: 19_998 }, { offset: 19_999 }, { offset: 19_996 }],
+    nextOffset: 20_000,
+  })
+  expect(machine.query({ ...query, fromOffset: 20_000 })).toEqual({
+    count: 20_003,
+    records: [{ name: '3-20001', offset: 20_001, dueMs: 10_000 }],
+  })
+})
+
 /**
  * Checks whether a record with this name is pending. Also asserts that the cancellation always writes an
  * event, so that a deposed leader cannot reply from stale state.

@@ -1,3 +1,4 @@
+import { partitionPoint } from '../../../base/collections.ts'
 import { type MemoryAccount, MemoryPool } from '../../../base/memory-pool.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import { DELIVER_AFTER, DELIVER_AT } from '../../../model/formats/delay-headers.ts'
@@ -43,33 +44,44 @@ interface CancelCommand {
 export type DelayedCommand = CancelCommand | RetryCommand
 
 /**
- * Requests a page of a delay topic partition's pending records, starting at `fromOffset`. `startOffset` is
- * the partition's log start offset.
+ * Requests the `countMax` records that are due first among the next `ROWS_PER_QUERY` pending records of a delay
+ * topic partition, starting at `fromOffset`. `startOffset` is the partition's log start offset.
  */
 export interface PendingRecordsQuery {
   readonly queue: PartitionId
   readonly startOffset: number
   readonly fromOffset: number
   readonly countMax: number
+  /** Omits the records that sort before this one. */
+  readonly first?: DueOrder
 }
 
-/** The schedule ID (`name`), offset and due time of a delayed record that awaits delivery. */
-interface PendingRecordSummary {
-  readonly name: string
+interface DueOrder {
   readonly offset: number
   readonly dueMs: number
 }
 
+/** The schedule ID (`name`), offset and due time of a delayed record that awaits delivery. */
+interface PendingRecordSummary extends DueOrder {
+  readonly name: string
+}
+
 /**
- * The reply to a query (the partition's total of pending records and one page of them) or to a cancel command
- * (whether a record was cancelled).
+ * The reply to a query (the partition's total of pending records, one page of them, and the next `fromOffset`
+ * if more remain) or to a cancel command (whether a record was cancelled).
  */
 export type DelayedReply =
-  | { readonly count: number; readonly records: readonly PendingRecordSummary[] }
+  | {
+      readonly count: number
+      readonly records: readonly PendingRecordSummary[]
+      readonly nextOffset?: number
+    }
   | { readonly isCancelled: boolean }
 
 type Decision = ServiceDecision<DelayedCommand, DelayedEvent, DelayedReply>
 
+/** The number of pending records that one query examines, which takes a few milliseconds at most. */
+const ROWS_PER_QUERY = 20_000
 /** The delay before retrying a due record, if the user who configured the delay topic lost a permission. */
 const DENIED_RETRY_MS = 1_000
 /** How far the clock of a producer may be ahead of the broker's and still count as the same. */
@@ -129,14 +141,25 @@ export class DelayedMachine
     return { events: [event], replies: [{ requestId, reply: { isCancelled: offset !== null } }] }
   }
 
-  query({ queue: id, startOffset, fromOffset, countMax }: PendingRecordsQuery): DelayedReply {
+  query({ queue: id, startOffset, fromOffset, countMax, first }: PendingRecordsQuery): DelayedReply {
     const queue = this.#queues.get(id)
     if (queue === undefined) return { count: 0, records: [] }
-    const records: PendingRecordSummary[] = []
-    const rows = queue.rowsFrom(startOffset, fromOffset, countMax)
-    for (let index = 0; index < rows.length; index += 2)
-      records.push({ name: queue.scheduleIdOf(rows[index]!), offset: rows[index]!, dueMs: rows[index + 1]! })
-    return { count: queue.countFrom(startOffset), records }
+    const rows = queue.rowsFrom(startOffset, fromOffset, countMax === 0 ? 0 : ROWS_PER_QUERY)
+    const page: DueOrder[] = []
+    for (let index = 0; index < rows.length; index += 2) {
+      const offset = rows[index]!
+      const dueMs = rows[index + 1]!
+      if (first !== undefined && (dueMs - first.dueMs || offset - first.offset) < 0) continue
+      if (page.length === countMax && dueMs >= page.at(-1)!.dueMs) continue
+      const rank = partitionPoint(page, (other) => other.dueMs <= dueMs)
+      page.splice(rank, 0, { offset, dueMs })
+      if (page.length > countMax) page.pop()
+    }
+    return {
+      count: queue.countFrom(startOffset),
+      records: page.map((row) => ({ name: queue.scheduleIdOf(row.offset), ...row })),
+      ...(rows.length === 2 * ROWS_PER_QUERY && { nextOffset: rows.at(-2)! + 1 }),
+    }
   }
 
   /**

@@ -18,7 +18,6 @@ import { type GroupOffset, toShareOffsets } from '../../../kafka-client/admin/sh
 import type { Cluster } from '../../../kafka-client/cluster.ts'
 import type { Connection } from '../../../kafka-client/connection/connection.ts'
 import { FETCH_BY_NAME_VERSION_MAX } from '../../../kafka-client/consume/committed-offsets.ts'
-import { partitionKey } from '../../../kafka-client/topic-partition.ts'
 import { defaultOffsetFetchRequestGroup } from '../../../protocol/generated/offsets.ts'
 import {
   batchBaseTimestamp,
@@ -197,12 +196,11 @@ export async function measureLagAges(
     .sort((a, b) => a.rank - b.rank)
     .slice(0, AGE_FETCHES_MAX)
     .map(({ entry }) => entry)
-  const starts = await reader.offsets(sample, 'earliest')
   const ages = new Map<PartitionLag, number>()
   let fetchedBytes = 0
   for (const entry of sample) {
-    const { topic, partition } = entry
-    const offset = Math.max(entry.committed ?? 0, starts.get(partitionKey(topic, partition)) ?? 0)
+    const { topic, partition, committed, lost = 0 } = entry
+    const offset = committed === null ? entry.end! - entry.lag! : committed + lost
     const batch = await reader.batchAt({ topic, partition, offset })
     if (batch === null) continue
     const hasBaseTimestamp = !batchHasLogAppendTime(batch, 0) && !batchHasDeleteHorizon(batch, 0)

@@ -92,7 +92,11 @@ export const GROUP_ROUTES = {
     example: {
       parameters,
       request: { to: 'latest', dry_run: true },
-      response: { member_count: 0, partitions: [{ ...PARTITION, new_offset: 42, lag: 0 }], warnings: [] },
+      response: {
+        member_count: 0,
+        partitions: [{ ...PARTITION, new_offset: 42, lag: 0, skipped: 2 }],
+        warnings: [],
+      },
     },
     isReadOnly: ({ body }) => body.dry_run,
     ...OF_GROUP,
@@ -156,12 +160,13 @@ async function resetOffsets(cluster: Cluster, groupId: string, body: ResetBody, 
     if (plan.type !== 'share') beforeCommit()
     await applyOffsetReset(cluster, plan)
   }
-  const partitions = resets.map(({ topic, partition, before, after, end }) => ({
+  const partitions = resets.map(({ topic, partition, before, after, end, skipped }) => ({
     topic,
     partition,
     committed_offset: before ?? undefined,
     new_offset: after,
     lag: end - after,
+    skipped,
   }))
   return { member_count: memberCount, partitions, warnings: plan.warnings }
 }

@@ -59,11 +59,12 @@ const MEMBERSHIP = {
 }
 const LAG = {
   lag: integer(
-    'The number of unprocessed records in available partitions. Without a committed offset, all records of a partition count. Omitted if unknown.',
+    'The number of unprocessed offsets in available partitions, without deleted ones. Without a committed offset, the whole partition counts. Omitted if unknown.',
   ),
   lag_ms: integer(
     'The age of the oldest of those records, measured in the partitions that lag most. Requires `read` on the topic. Omitted if unknown.',
   ),
+  lost: integer('The number of offsets that were deleted before the group committed them. Omitted if 0.'),
 }
 const TOTAL_LAG = {
   ...LAG,
@@ -227,7 +228,13 @@ const PLANNED_OFFSET = object('PlannedOffset', {
   description: 'The old and the new offset in one partition.',
   ...withOptional(
     { committed_offset },
-    { topic, partition, new_offset: integer('The new offset.'), lag: integer('The lag at the new offset.') },
+    {
+      topic,
+      partition,
+      new_offset: integer('The new offset.'),
+      lag: integer('The lag at the new offset.'),
+      skipped: integer('By how much the lag falls. Negative if the group repeats offsets.'),
+    },
   ),
 })
 

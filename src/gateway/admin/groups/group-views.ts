@@ -1,4 +1,4 @@
-import { partitionPoint } from '../../../base/collections.ts'
+import { partitionPoint, sumBy } from '../../../base/collections.ts'
 import type { NoParameters, RequestOf } from '../../../endpoint/define-route.ts'
 import { describeGroup } from '../../../kafka-client/admin/group-admin.ts'
 import type { GroupDescription, PartitionLag } from '../../../kafka-client/admin/group-lag.ts'
@@ -152,5 +152,9 @@ function summaryOf(group: GroupDescription) {
 function lagOf(partitions: readonly PartitionLag[], ages: Ages) {
   const lag = totalLag(partitions) ?? undefined
   const measured = partitions.flatMap((entry) => ages.get(entry) ?? [])
-  return { lag, lag_ms: lag === 0 || measured.length > 0 ? Math.max(0, ...measured) : undefined }
+  return {
+    lag,
+    lag_ms: lag === 0 || measured.length > 0 ? Math.max(0, ...measured) : undefined,
+    lost: sumBy(partitions, ({ lost = 0 }) => lost) || undefined,
+  }
 }

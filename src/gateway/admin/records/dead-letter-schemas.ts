@@ -35,6 +35,9 @@ export const DEAD_LETTER_SUMMARY = object('DeadLetterSummary', {
   description: 'The record counts and failure reasons of a dead-letter topic.',
   ...withOptional(
     {
+      unavailable_count: integer(
+        'The number of partitions without a leader. If present, the counts are lower bounds.',
+      ),
       newest_timestamp: integer(
         'The time of the newest record, in milliseconds since the Unix epoch. Omitted if the topic is empty.',
       ),

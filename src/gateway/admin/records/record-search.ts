@@ -1,6 +1,6 @@
 import { ByteBudget } from '../../../base/byte-budget.ts'
 import { getOrCreate } from '../../../base/collections.ts'
-import type { RequestOf } from '../../../endpoint/define-route.ts'
+import type { QueryOf, RequestOf } from '../../../endpoint/define-route.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import {
   arrayOf,
@@ -16,7 +16,7 @@ import type { Cluster } from '../../../kafka-client/cluster.ts'
 import { recordToJson } from '../../../kafka-client/json-record.ts'
 import type { ConsumedRecord } from '../../../kafka-client/record.ts'
 import { createRecordFilter } from '../../../kafka-client/search/record-filter.ts'
-import { SCAN_CURSOR_PATTERN, type Scanner, scanRecords } from '../../../kafka-client/search/record-scan.ts'
+import { type Scanner, scanRecords } from '../../../kafka-client/search/record-scan.ts'
 import { KEY_ENCODINGS } from '../../../model/formats/key-encoding.ts'
 import { httpProblemError } from '../../http/problem.ts'
 import { PAGE_BYTES_MAX } from '../../http/record-page.ts'
@@ -33,6 +33,8 @@ const PREVIEW_HEADERS_MAX = 32
 /** The approximate cost of serializing a header, in addition to its content. */
 const HEADER_BYTES = 128
 const PATTERN = { maxLength: 1024 } as const
+/** A scan cursor, followed by the time condition of the search, so that all its pages keep that condition. */
+const CURSOR_PATTERN = '^\\d{0,16}(?:\\.\\d{0,16})*(?:_(?:since|before)_\\d{1,16})?$'
 export const OFFSET_RANGE = { minimum: 0, maximum: Number.MAX_SAFE_INTEGER } as const
 
 /** The schemas of the query parameters of a record search. */
@@ -44,7 +46,7 @@ export const SEARCH_QUERY = {
   ),
   cursor: string(
     'The `next` or `previous` value of a page. Takes precedence over `offset` and `timestamp`.',
-    { pattern: SCAN_CURSOR_PATTERN, default: '' },
+    { pattern: CURSOR_PATTERN, default: '' },
   ),
   partition: nonNegativeInteger('Search only this partition. Default: all partitions.'),
   offset: integer(
@@ -52,7 +54,7 @@ export const SEARCH_QUERY = {
     OFFSET_RANGE,
   ),
   timestamp: integer(
-    'Search forward from this time, or backward from before it, in milliseconds since the Unix epoch.',
+    'Return the records from this time on (`forward`) or before it (`backward`), in milliseconds since the Unix epoch. The cursors keep this condition.',
     OFFSET_RANGE,
   ),
   key: string('The exact key.', PATTERN),
@@ -171,14 +173,16 @@ export async function search<Fields extends object>(
   })
   if (typeof filter === 'string') throw httpProblemError('bad-request', filter)
   const records: (ReturnType<typeof toFoundRecord> & Fields)[] = []
+  const { from, start, isInTime, cursorSuffix } = rangeOf(query)
   let pageBytes = 0
   const scan = scannerOf(cluster, request)
   const page = await scan({
     topic: request.parameters.topic,
     partition: query.partition,
     direction: query.direction,
-    from: query.cursor || startOf(query),
-    matches: accepts ? (record) => accepts(record) && (filter?.(record) ?? true) : filter,
+    from,
+    start,
+    matches: (record) => isInTime(record) && (accepts?.(record) ?? true) && (filter?.(record) ?? true),
     recordsMax: query.limit,
     bytesMax: query.budget_bytes,
     durationMsMax: query.budget_ms,
@@ -192,8 +196,8 @@ export async function search<Fields extends object>(
   })
   return {
     records,
-    next: page.next,
-    previous: page.previous,
+    next: page.next + cursorSuffix,
+    previous: page.previous + cursorSuffix,
     remaining: page.remainingCount,
     preceding: page.precedingCount,
     total: page.totalCount,
@@ -213,14 +217,24 @@ export function toFoundRecord(record: ConsumedRecord, shown = shorten(record)) {
   }
 }
 
-function startOf({ offset, timestamp }: { readonly offset?: number; readonly timestamp?: number }) {
-  if (timestamp === undefined) return offset === undefined ? undefined : ({ kind: 'offset', offset } as const)
-  if (offset !== undefined)
+/** Timestamps can be in any order, so a time selects records and is not only a position in the log. */
+function rangeOf({ cursor, offset, timestamp, direction }: QueryOf<typeof SEARCH_QUERY>) {
+  if (cursor === '' && offset !== undefined && timestamp !== undefined)
     throw httpProblemError(
       'bad-request',
       'a search has one start position: pass offset or timestamp, not both',
     )
-  return { kind: 'timestamp', timestampMs: timestamp } as const
+  const [position, side, time] =
+    cursor === '' ? ['', direction === 'forward' ? 'since' : 'before', timestamp] : cursor.split('_')
+  const timestampMs = Number(time)
+  const hasTime = time !== undefined
+  return {
+    from: position || (offset === undefined ? undefined : ({ kind: 'offset', offset } as const)),
+    start: hasTime && side === 'since' ? ({ kind: 'timestamp', timestampMs } as const) : undefined,
+    isInTime: (record: ConsumedRecord) =>
+      !hasTime || record.timestampMs >= timestampMs === (side === 'since'),
+    cursorSuffix: hasTime ? `_${side}_${time}` : '',
+  }
 }
 
 function sizeOf(record: ConsumedRecord): number {

@@ -29,7 +29,7 @@ const LAYOUT = {
 }
 const USAGE = {
   record_count: integer(
-    'The end offset minus the start offset, which also counts compacted records and transaction markers. Omitted if a partition is unavailable.',
+    'The end offset minus the start offset, which also counts erased or compacted records and transaction markers. Omitted if a partition is unavailable.',
   ),
   size_bytes: integer(
     'The size of one replica on its disk. Omitted if a partition is unavailable, or if you may not describe the cluster.',
@@ -44,7 +44,7 @@ const HEALTH = {
 }
 const CONSUMERS = {
   group_count: integer('The number of groups that consume the topic.'),
-  largest_lag: integer('The largest lag of a group in the topic, in records.'),
+  largest_lag: integer('The largest lag of a group in the topic, in offsets.'),
 }
 
 export const TOPIC_LIST_QUERY = {

@@ -19,6 +19,21 @@ it('aligns the start of a window to a second, minute, hour or day', () => {
   expect(sums.sumOver(4 * DAY_S, nowS, UTC)).toEqual({ sinceS: START_S - DAY_S, sum: 3 })
 })
 
+it('returns each bucket of a window since the tracking began, including empty ones', () => {
+  const sums = new WindowSums([START_S + 30])
+  sums.add(START_S + 59, 1, UTC.dayAt(START_S))
+  sums.add(START_S + 121, 2, UTC.dayAt(START_S))
+  expect(sums.history(3_600, START_S + 130, UTC)).toEqual([
+    [START_S, 1],
+    [START_S + 60, 0],
+    [START_S + 120, 2],
+  ])
+  expect(sums.history(30 * DAY_S, START_S + DAY_S, UTC)).toEqual([
+    [START_S, 3],
+    [START_S + DAY_S, 0],
+  ])
+})
+
 it.each([null, 'America/New_York'])(
   'sums all increments since the window start regardless of arrival order, in zone %s',
   (zone) => {

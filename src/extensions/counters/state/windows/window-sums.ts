@@ -1,4 +1,4 @@
-import { sumBy } from '../../../../base/collections.ts'
+import { chunksOf, sumBy } from '../../../../base/collections.ts'
 import { addInt64, type Int64 } from '../../../../base/int64.ts'
 import type { CalendarDays } from '../../../../base/rate/calendar-days.ts'
 
@@ -27,6 +27,9 @@ export interface WindowTotal {
   readonly sinceS: number
   readonly sum: Int64
 }
+
+/** The start of a time bucket in Unix seconds, and the sum of its increments. */
+export type BucketSum = readonly [startS: number, sum: Int64]
 
 /**
  * The time buckets of one resolution, as a sorted flat list of (bucket number since the Unix epoch, sum)
@@ -98,17 +101,36 @@ export class WindowSums {
    * down to a second, minute, hour or day. `days` is the calendar of the counter's time zone.
    */
   sumOver(windowS: number, nowS: number, days: CalendarDays): WindowTotal {
+    const { sums, firstBucket, startOf } = this.#select(windowS, nowS, days)
+    let sum: Int64 = 0
+    for (let index = sums.length - 2; index >= 0 && (sums[index] as number) >= firstBucket; index -= 2)
+      sum = addInt64(sum, sums[index + 1]!) ?? sum
+    return { sinceS: Math.max(this.#sinceS, startOf(firstBucket)), sum }
+  }
+
+  /** Returns the buckets that `sumOver` adds up, oldest first. Includes empty ones since the tracking began. */
+  history(windowS: number, nowS: number, days: CalendarDays): BucketSum[] {
+    const { sums, firstBucket, bucketOf, startOf } = this.#select(windowS, nowS, days)
+    const byBucket = new Map(chunksOf(sums, 2) as Iterable<[number, Int64]>)
+    const history: BucketSum[] = []
+    for (
+      let bucket = Math.max(firstBucket, bucketOf(this.#sinceS)), last = bucketOf(nowS);
+      bucket <= last;
+      bucket++
+    )
+      history.push([startOf(bucket), byBucket.get(bucket) ?? 0])
+    return history
+  }
+
+  /** Selects the finest resolution that covers a window. */
+  #select(windowS: number, nowS: number, days: CalendarDays) {
     const found = TIERS.findIndex(({ seconds, count }) => seconds * count >= windowS)
     const tier = found < 0 ? DAY_TIER : found
     const { seconds, count } = TIERS[tier]!
     const bucketOf = (atS: number) => (tier === DAY_TIER ? days.dayAt(atS) : Math.floor(atS / seconds))
+    const startOf = (bucket: number) => (tier === DAY_TIER ? days.startOfDayS(bucket) : bucket * seconds)
     const firstBucket = Math.max(bucketOf(nowS - windowS), bucketOf(nowS) - count)
-    const sums = this.#tiers[tier]!
-    let sum: Int64 = 0
-    for (let index = sums.length - 2; index >= 0 && (sums[index] as number) >= firstBucket; index -= 2)
-      sum = addInt64(sum, sums[index + 1]!) ?? sum
-    const startS = tier === DAY_TIER ? days.startOfDayS(firstBucket) : firstBucket * seconds
-    return { sinceS: Math.max(this.#sinceS, startS), sum }
+    return { sums: this.#tiers[tier]!, firstBucket, bucketOf, startOf }
   }
 
   serialize(): SerializedWindowSums {
