@@ -169,13 +169,6 @@ function textWithSources(value: unknown): string | undefined {
   return isArray ? `[${body}]` : `{${body}}`
 }
 
-/** Parses valid JSON, with the text of each number in place of the number. */
-export function parseNumbersAsText(text: string): unknown {
-  return JSON.parse(
-    text.replace(/("[^"\\]*(?:\\.[^"\\]*)*")|-?\d[-+.\deE]*/g, (token, string) => string ?? `"${token}"`),
-  )
-}
-
 /**
  * Parses a number, unless that would turn it into another integer. A fraction may get the nearest double, because
  * clients print doubles with different numbers of digits.
@@ -183,7 +176,8 @@ export function parseNumbersAsText(text: string): unknown {
  */
 export function exactNumber(text: string, field: string | number): number {
   const value = Number(text)
-  if (text.length < 16 && !/e/i.test(text)) return value
+  // A double holds any 15 digits, unless the exponent is out of range.
+  if (text.length < 16 && Number.isFinite(value) && (value !== 0 || !/^[^e]*[1-9]/i.test(text))) return value
   if (Number.isFinite(value) && (!Number.isInteger(value) || compareNumbers(text, String(value)) === 0))
     return value
   throw new RangeError(

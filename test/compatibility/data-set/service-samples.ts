@@ -225,6 +225,7 @@ const webhooks: Sample = async (site) => {
   await put('down-dead', { ...retryIn(100), dead_letter: 'hooks.dlq', status_topic: 'hooks.status' })
   await put('narrowed', { topics: ['events', 'former'] })
   await put('paused')
+  await put('exact', { filter: [{ path: '$.account', in: [2 ** 60] }] })
   await put('deleted')
   await site.http('POST webhooks/paused/pause')
   await site.http('POST webhooks/shop/rotate', { grace_ms: HOUR_MS })

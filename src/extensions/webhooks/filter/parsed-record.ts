@@ -1,5 +1,5 @@
-import { parseNumbersAsText } from '../../../base/exact-json.ts'
-import { type ParsedJson, parseRecordJson } from '../../../base/record-json.ts'
+import type { JsonPath } from '../../../base/json-path.ts'
+import { extractRecordJson, type ParsedJson, parseRecordJson } from '../../../base/record-json.ts'
 import { headerText } from '../../../protocol/record-fields.ts'
 import type { DecodedRecord, RecordHeader } from '../../../protocol/records.ts'
 
@@ -9,7 +9,7 @@ export class ParsedRecord {
   readonly #headers: readonly RecordHeader[]
   readonly #headerCache = new Map<string, string | undefined>()
   #parsed: ParsedJson | null | undefined
-  #numberTexts: unknown
+  #extracted: { readonly paths: readonly JsonPath[]; readonly texts: (Buffer | undefined)[] } | undefined
   #eventType: string | null | undefined
 
   /** Retains the headers and the value without copying them. */
@@ -24,10 +24,11 @@ export class ParsedRecord {
     return this.#parsed?.json
   }
 
-  /** `json` with the source text of each number in its place. */
-  get numberTexts(): unknown {
-    if (this.json !== undefined) this.#numberTexts ??= parseNumbersAsText(this.#parsed!.text)
-    return this.#numberTexts
+  /** Returns the source text at `paths[index]`, which must exist. One scan serves all paths of a filter. */
+  textAt(paths: readonly JsonPath[], index: number): string {
+    if (this.#extracted?.paths !== paths)
+      this.#extracted = { paths, texts: extractRecordJson(this.value!, paths) }
+    return String(this.#extracted.texts[index])
   }
 
   /**

@@ -1,4 +1,4 @@
-import { compareNumbers, decimalParts, jsonMembers, parseNumbersAsText } from '../../../base/exact-json.ts'
+import { compareNumbers, decimalParts, jsonMembers } from '../../../base/exact-json.ts'
 import { invalidJsonPathMessage, type JsonPath, parseJsonPath, valueAt } from '../../../base/json-path.ts'
 import { extractRecordJson } from '../../../base/record-json.ts'
 import type { FieldsOf, JsonOf } from '../../../endpoint/json-schemas.ts'
@@ -74,11 +74,12 @@ export class RecordFilter {
    */
   static compile(settings: RecordFilterSettings): RecordFilter | string {
     const { event_types: types, filter_source: source, projection } = settings
-    const texts = parseNumbersAsText(source ?? '[]') as OperandTexts[]
+    const texts = operandTextsOf(source ?? '[]')
+    const paths: JsonPath[] = []
     const filter = (settings.filter ?? []).map((condition, index) => withHeaderTexts(condition, texts[index]))
     const predicates: RecordPredicate[] = []
     for (const [index, condition] of filter.entries()) {
-      const predicate = compileCondition(condition, texts[index])
+      const predicate = compileCondition(condition, paths, texts[index])
       if (typeof predicate === 'string') return predicate
       predicates.push(predicate)
     }
@@ -183,6 +184,12 @@ interface OperandTexts {
   readonly at_most?: string
 }
 
+/** Parses a filter, with the text of each number in its place. */
+function operandTextsOf(source: string): OperandTexts[] {
+  const stringOrNumber = /("[^"\\]*(?:\\.[^"\\]*)*")|-?\d[-+.\deE]*/g
+  return JSON.parse(source.replace(stringOrNumber, (token, string) => string ?? `"${token}"`))
+}
+
 /** Header values are strings, so the operands that they must equal are converted to strings too. */
 function withHeaderTexts(condition: FilterCondition, texts: OperandTexts = {}): FilterCondition {
   if (condition.header === undefined) return condition
@@ -198,9 +205,14 @@ function withHeaderTexts(condition: FilterCondition, texts: OperandTexts = {}): 
 }
 
 /**
- * Compiles a filter condition to a record predicate. Returns an error message if the condition is invalid.
+ * Compiles a filter condition to a record predicate, and adds its path to those of the filter. Returns an error message
+ * if the condition is invalid.
  */
-function compileCondition(condition: FilterCondition, texts: OperandTexts = {}): RecordPredicate | string {
+function compileCondition(
+  condition: FilterCondition,
+  paths: JsonPath[],
+  texts: OperandTexts = {},
+): RecordPredicate | string {
   const { header, path } = condition
   if ((header === undefined) === (path === undefined))
     return 'a webhook filter condition must have exactly one of header and path'
@@ -209,11 +221,8 @@ function compileCondition(condition: FilterCondition, texts: OperandTexts = {}):
   if (unknown !== undefined) return `unknown field ${unknown} in a webhook filter condition`
   const parts = parseJsonPath(path ?? '$')
   if (parts === null) return invalidJsonPathMessage(path!)
-  const predicates = compileOperators(
-    condition,
-    texts,
-    (record) => valueAt(record.numberTexts, parts) as string,
-  )
+  const index = paths.push(parts) - 1
+  const predicates = compileOperators(condition, texts, (record) => record.textAt(paths, index))
   if (predicates.length === 0)
     return `the webhook filter condition on ${header ?? path} has no operator: add in, not_in, exists, prefix, at_least or at_most`
   if (header !== undefined) return (record) => matchesAll(predicates, record.header(header), record)
