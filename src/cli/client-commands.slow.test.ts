@@ -240,7 +240,7 @@ describe('produce and consume', () => {
   })
 
   it('preserve binary data', async () => {
-    await cli('produce bytes --partition 0', [Buffer.from([0xff, 0xfe, 0x0a])])
+    await cli('produce bytes --binary --partition 0', [Buffer.from([0xff, 0xfe, 0x0a])])
     const [record] = jsonOf(await cli('consume bytes --exit-at-end --json --base64')) as { value: unknown }[]
     expect(record!.value).toEqual({ base64: '//4=' })
   })

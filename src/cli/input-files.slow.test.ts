@@ -15,6 +15,7 @@ import { nodeFileSystem } from '../storage/files/node-file-system.ts'
 import { readEncryptionKey } from './backup/encryption-key.ts'
 import { CommandRunner } from './common/command-runner.ts'
 import { loadCommandConfig } from './common/connection/command-config.ts'
+import { parseOffsetFile } from './group/offset-file.ts'
 import { buildProgram } from './program.ts'
 import { readNewPassword } from './security/password-input.ts'
 import { resolveStartupSettings } from './start/startup-settings.ts'
@@ -287,6 +288,13 @@ it.for([
     `${PATH} is not valid JSON: syntax error at ${position}`,
   )
 })
+
+it.for(['"orders","0","1"', 'orders;0;1;\n;;;', ' orders | 0 | 1'])(
+  'reads the exported offsets %j',
+  (text) => {
+    expect(parseOffsetFile(text, PATH)).toEqual([{ topic: 'orders', partition: 0, offset: 1 }])
+  },
+)
 
 it('rejects a file without an end', async () => {
   expect(() => loadCommandConfig(new FakeIo(), '/dev/zero')).toThrow('exceeds the limit of')

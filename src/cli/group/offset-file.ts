@@ -8,15 +8,15 @@ export function formatOffsetFile(offsets: readonly PartitionOffset[]): string {
 }
 
 /**
- * Parses `TOPIC PARTITION OFFSET` lines. Fields are separated by spaces, tabs or commas (as in exports from
- * Kafka's tools). Skips empty lines and `#` comments.
+ * Parses `TOPIC PARTITION OFFSET` lines. Fields are separated by spaces, tabs, commas, semicolons or bars, and may
+ * be quoted, as Kafka's tools, Excel and psql export them. Skips empty lines and `#` comments.
  * @throws CliError with the line number if a line is invalid
  */
 export function parseOffsetFile(text: string, path: string): PartitionOffset[] {
   return nonBlankLines(text).flatMap(({ text: line, number }) => {
-    const trimmed = line.trim()
-    if (trimmed.startsWith('#')) return []
-    const [, topic, partition, offset] = /^"?([^\s,"]+)"?[\s,]+(\d{1,9})[\s,]+(\d{1,15})$/.exec(trimmed) ?? []
+    const fields = line.replace(/[\s,;|"]+/g, ' ').trim()
+    if (fields === '' || fields.startsWith('#')) return []
+    const [, topic, partition, offset] = /^(\S+) (\d{1,9}) (\d{1,15})$/.exec(fields) ?? []
     if (topic === undefined)
       throw new CliError(`invalid line ${number} in ${path}: expected TOPIC PARTITION OFFSET`)
     return [{ topic, partition: Number(partition), offset: Number(offset) }]
