@@ -83,7 +83,7 @@ it('a schedule takes its key from the environment and continues through a rotati
 
 it.each([
   ["--key-file ''", 'must not be empty'],
-  ['--key-file /dev/zero', 'is not an encryption key'],
+  ['--key-file /dev/zero', 'exceeds the limit of 4096 bytes'],
   ['--key-file /no/such/file', 'file not found: /no/such/file'],
   ["--key-command 'echo hunter2'", 'is not an encryption key'],
   ["--key-command 'echo hunter2; exit 3'", 'exited with code 3'],
