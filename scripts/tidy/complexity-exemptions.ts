@@ -29,7 +29,6 @@ const EXEMPTIONS: readonly string[] = [
   'src/broker/coordinator/groups/streams/topology.ts',
   'src/broker/coordinator/transactions/transaction-model.test.ts',
   'src/broker/encryption/reencryptor.ts',
-  'src/broker/erasure/erasure-preview.ts',
   'src/broker/metadata/planning/topic-changes.ts',
   'src/broker/mirror/control/erasure-sync.ts',
   'src/broker/mirror/control/erasure-sync.ts',

@@ -174,7 +174,16 @@ export const LAYERS: readonly Layer[] = [
   },
   { folder: 'src/kafka-client/', mayImport: [...CONTRACTS, 'src/protocol/'] },
   { folder: SDK, mayImport: [] },
-  { folder: CONSOLE, mayImport: ['src/base/units.ts', SDK, 'src/base/text.ts', 'src/base/exact-json.ts'] },
+  {
+    folder: CONSOLE,
+    mayImport: [
+      'src/base/units.ts',
+      SDK,
+      'src/base/text.ts',
+      'src/base/exact-json.ts',
+      'src/model/broker/erasure-count.ts',
+    ],
+  },
   { folder: 'src/extensions/', mayImport: [...CONTRACTS, 'src/protocol/', 'src/state-machine/'] },
   { folder: 'src/broker/options/', mayImport: [...CONTRACTS, 'src/protocol/'] },
   {

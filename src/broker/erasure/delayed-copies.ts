@@ -53,8 +53,13 @@ export class DelayedCopies {
   /**
    * Counts the records with the keys below the topic's start offsets, each once. The caller checks the permission to
    * read the topic. Call it after reading the topic, so that a record that moves meanwhile is not missed.
+   * @param matched Receives the index of each key that has such a record.
    */
-  async count(name: string, keys: readonly Buffer[]): Promise<{ count: number; isComplete: boolean }> {
+  async count(
+    name: string,
+    keys: readonly Buffer[],
+    matched: Set<number>,
+  ): Promise<{ count: number; isComplete: boolean }> {
     const { environment, metadata } = this.#context
     const [topic, copies] = [name, COPIES_TOPIC!].map((each) => metadata.image.topics.get(each))
     if (!topic || !copies || !hasBeenSource(topic.configs)) return { count: 0, isComplete: true }
@@ -65,6 +70,7 @@ export class DelayedCopies {
     if (startOffsets.every((offset) => offset === 0)) return { count: 0, isComplete }
     const salt = environment.randomBytes(16).toString('base64')
     const scan = { topicId: uuidToString(topic.id), startOffsets, salt, hashes: hashKeys(salt, keys) }
+    const indexes = new Map(scan.hashes.match(/.{16}/g)!.map((hash, index) => [hash, index]))
     const endMs = environment.monotonicMs() + COUNT_MS_MAX
     const counting = copies.partitions.map(async ({ index: partition }) => {
       // A copy can be copied again, always within its partition.
@@ -74,7 +80,8 @@ export class DelayedCopies {
         const page: Page | null = isAllowed
           ? await this.#scan({ topicId: copies.id, partition }, { ...scan, offset })
           : null
-        if (page === null) isComplete = false
+        if (page === null || (page.originals.length > 0 && !page.hashes)) isComplete = false
+        for (const hash of page?.hashes ?? []) matched.add(indexes.get(hash)!)
         for (const original of page?.originals ?? []) originals.add(original)
         offset = page?.nextOffset ?? null
       }
@@ -99,9 +106,12 @@ export class DelayedCopies {
     }
     const erased = new ErasureFilter([erasure]).recordsOf('', 0)!
     const originals: string[] = []
+    const hashes = new Set<string>()
     const visit = (record: RecordCursor): boolean => {
       if (!erased.isErased(record)) return true
-      const origin = originOf(readRecord(record).headers)!
+      const { key, headers } = readRecord(record)
+      const origin = originOf(headers)!
+      hashes.add(hashKeys(scan.salt, [key!]))
       originals.push(`${origin.partition}/${origin.offset}`)
       return true
     }
@@ -110,12 +120,16 @@ export class DelayedCopies {
     const end = await source.visit(from, visit, PAGE_BYTES).catch(rethrowAssertion)
     // This leaves half of the time for other work.
     await sleep(environment, environment.monotonicMs() - startMs)
-    return end === undefined ? null : { originals, nextOffset: end < source.lastStableOffset ? end : null }
+    return end === undefined
+      ? null
+      : { originals, hashes: [...hashes], nextOffset: end < source.lastStableOffset ? end : null }
   }
 }
 
 /** The `PARTITION/OFFSET` of each match's original. `nextOffset` is null at the end of the log. */
 interface Page {
   readonly originals: readonly string[]
+  /** The hashes of the keys that matched. A broker of release 0.1 omits them. */
+  readonly hashes?: readonly string[]
   readonly nextOffset: number | null
 }

@@ -11,9 +11,11 @@ import { CLUSTER_RESOURCE_NAME } from '../../model/security/access-control.ts'
 import type { Permission } from '../../model/security/permissions.ts'
 import { InvalidEntryError } from '../metadata/cluster-entry.ts'
 import { EntryWriteError } from '../metadata/cluster-entry-writes.ts'
+import { ERASURE_MATCHES_LEVEL } from '../metadata/erasure-entry.ts'
+import { releaseLevelOf } from '../metadata/features.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { isWriteFenced } from '../metadata/write-fence.ts'
-import { countMatches, decodeKeys, selectTopics } from './erasure-preview.ts'
+import { decodeKeys, selectTopics } from './erasure-preview.ts'
 import { CREATE_REQUEST, DOCS, LIST, PREVIEW, PREVIEW_REQUEST, STATUS, SUMMARY } from './erasure-schemas.ts'
 import { isOperator, mayView, ownerOf, statusOf, summaryOf } from './erasure-status.ts'
 import type { LazyErasures } from './lazy-erasures.ts'
@@ -89,7 +91,7 @@ const createErasure = defineRoute('POST', '/v1/erasures', {
   body: CREATE_REQUEST,
   responseSchemas: { 202: SUMMARY },
   async handle(request, context: Context) {
-    const { metadata, backend } = context
+    const { metadata, backend, cluster } = context
     const { keys: texts, key_encoding, topics, services, confirm } = request.body
     if (!confirm) throw httpProblemError('bad-request', 'an erasure cannot be undone: set confirm to true')
     if (services ? (texts ?? topics) !== undefined : texts === undefined)
@@ -100,6 +102,10 @@ const createErasure = defineRoute('POST', '/v1/erasures', {
     if (earlier !== undefined) return jsonResponse(202, summaryOf(request, earlier))
     if (isWriteFenced(metadata.image)) throw httpProblemError('cluster-fenced', WRITE_FENCED_MESSAGE)
     const selection = keys && (await selectTopics(metadata, backend.environment, request.isVisible, topics))
+    // The count comes first, so that a request is stored soon after its end offsets were read.
+    const matches =
+      keys && (await context.erasures.counter.count({ cluster, request, topics: selection!, keys }))
+    const stored = releaseLevelOf(metadata.image) >= ERASURE_MATCHES_LEVEL ? matches : undefined
     const erasures = await context.erasures.load()
     const owner = ownerOf(request)
     try {
@@ -110,13 +116,15 @@ const createErasure = defineRoute('POST', '/v1/erasures', {
           erasure.id,
           ...erasure.topics.map(({ name }) => name),
         ])
-      await erasures.submit(erasure, owner, { idempotency: request.idempotency }).catch((error) => {
-        // Without a response from the controller, the request may still take effect.
-        if (error.kind === 'unavailable') audit()
-        throw error
-      })
+      await erasures
+        .submit(erasure, owner, { idempotency: request.idempotency, matches: stored })
+        .catch((error) => {
+          // Without a response from the controller, the request may still take effect.
+          if (error.kind === 'unavailable') audit()
+          throw error
+        })
       audit()
-      return jsonResponse(202, summaryOf(request, { ...erasure, owner, completion: null }))
+      return jsonResponse(202, summaryOf(request, { ...erasure, owner, matches, completion: null }))
     } catch (error) {
       if (!(error instanceof EntryWriteError)) throw error
       return gatewayProblemResponse(error.kind === 'rejected' ? 'conflict' : 'unavailable', error.message)
@@ -141,12 +149,17 @@ const previewErasure = defineRoute('POST', '/v1/erasures/preview', {
       isVisible,
       body.topics,
     )
-    const names = covered.map(({ name }) => name)
-    const topics = [...new Set([...names, ...deleted.map(({ name }) => name)])]
+    const topics = [...new Set([...covered, ...deleted].map(({ name }) => name))]
+    const query = {
+      cluster,
+      request,
+      topics: { covered, deleted },
+      findsNearMisses: body.key_encoding === 'utf8',
+    }
     const page = keys
-      ? await countMatches(cluster, erasures.delayedCopies, request, names, keys, body.cursor)
-      : null
-    return jsonResponse(200, { topics, denied_topics: denied, matches: [], next: null, ...page })
+      ? await erasures.counter.dryRun({ ...query, keys }, body.cursor)
+      : { matches: [], matched_keys: [], near_misses: [], next: null }
+    return jsonResponse(200, { topics, denied_topics: denied, ...page })
   },
 })
 

@@ -12,6 +12,7 @@ import {
   string,
 } from '../../endpoint/json-schemas.ts'
 import { ERASURE_KEYS_MAX } from '../../model/broker/erasure.ts'
+import { KEY_ENCODINGS } from '../../model/formats/key-encoding.ts'
 
 /** The most pending copies that a status lists one by one. */
 export const PENDING_LISTED_MAX = 100
@@ -22,7 +23,7 @@ const SELECTION = {
     minItems: 1,
     maxItems: ERASURE_KEYS_MAX,
   }),
-  key_encoding: enumOf(['utf8', 'base64', 'hex'], 'The encoding of `keys`.', { default: 'utf8' }),
+  key_encoding: enumOf(KEY_ENCODINGS, 'The encoding of `keys`.', { default: 'utf8' }),
   topics: arrayOf(
     { type: 'string', pattern: '^[\\w.*-]{1,249}$' },
     'Topic names, or patterns with `*`. A pattern selects only topics that you may delete. Default: `*`.',
@@ -48,8 +49,17 @@ const MATCHES = object('ErasureMatches', {
   description: 'The matching records in a part of one topic.',
   properties: {
     topic: string('The topic name.'),
-    count: nullableInteger('The number of committed records that match. Null if you may not read the topic.'),
+    count: nullableInteger('The number of records that match. Null if the topic could not be read.'),
     warning: nullableString('Why some records were not counted, or null.'),
+  },
+})
+
+const NEAR_MISS = object('ErasureNearMiss', {
+  description:
+    'The key of a record that differs from one of `keys` only in the spaces, quotes or separators around it.',
+  properties: {
+    index: integer('The index among the distinct `keys`.'),
+    found: string("The record's key. A request would not erase it."),
   },
 })
 
@@ -62,6 +72,11 @@ export const PREVIEW = object('ErasurePreview', {
       'The topics that match a pattern, and that you may describe but not delete.',
     ),
     matches: arrayOf(MATCHES, 'The counts of this page. Add up those of one topic over all pages.'),
+    matched_keys: arrayOf(
+      { type: 'integer' },
+      'The indexes among the distinct `keys` of those that match in this page.',
+    ),
+    near_misses: arrayOf(NEAR_MISS, 'The near misses of this page, at most one per key.'),
     next: NEXT_PAGE_SCHEMA,
   },
 })
@@ -76,6 +91,13 @@ const SUMMARY_FIELDS = {
   ),
   key_count: nullableInteger("The number of keys. Null in a request for the services' logs."),
   topic_count: integer('The number of covered topics that you may describe.'),
+  record_count: nullableInteger(
+    'The number of records that the request removes, counted when it was made. Null if unknown.',
+  ),
+  unmatched_key_count: nullableInteger('The number of keys that matched no record. Null if unknown.'),
+  is_count_exact: boolean(
+    'False if some records were not read, so that more records and keys can have matched.',
+  ),
 }
 
 export const SUMMARY = object('ErasureSummary', {
@@ -153,6 +175,9 @@ const OPEN = {
   completed_at_ms: null,
   key_count: 1,
   topic_count: 1,
+  record_count: 3,
+  unmatched_key_count: 0,
+  is_count_exact: true,
 }
 const SELECTED = { keys: ['user-42'], topics: ['orders*'] }
 
@@ -160,7 +185,7 @@ export const DOCS = {
   createErasure: {
     summary: 'Erase records by key',
     description:
-      'Starts to remove the existing records with these keys from every copy. Requires `delete` on each topic, or `alter` on the cluster for `services`. The status is 404 if an entry of `topics` selects no topic, 409 at a limit, and 503 if the cluster is fenced or a partition has no leader.',
+      'Starts to remove the existing records with these keys from every copy, after it has counted them for up to 5 s. A request is accepted even if no key matches, so check `record_count`. Requires `delete` on each topic, or `alter` on the cluster for `services`. The status is 404 if an entry of `topics` selects no topic, 409 at a limit, and 503 if the cluster is fenced or a partition has no leader.',
     example: { request: { ...SELECTED, confirm: true }, response: OPEN },
   },
   previewErasure: {
@@ -174,6 +199,8 @@ export const DOCS = {
         denied_topics: [],
         next: null,
         matches: [{ topic: 'orders', count: 3, warning: null }],
+        matched_keys: [0],
+        near_misses: [],
       },
     },
   },

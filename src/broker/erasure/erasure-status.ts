@@ -12,7 +12,7 @@ import type { StoredErasure } from './stored-erasure.ts'
 
 type Viewer = Pick<HttpRequest, 'principal' | 'isVisible'>
 type Status = JsonOf<typeof STATUS>
-type Described = Erasure & Pick<StoredErasure, 'owner' | 'link' | 'completion'>
+type Described = Erasure & Pick<StoredErasure, 'owner' | 'link' | 'completion' | 'matches'>
 
 export function ownerOf({ principal }: Viewer): string {
   return `User:${principal.name}`
@@ -38,15 +38,22 @@ function visibleTopics(viewer: Viewer, { topics, kind }: Described): string[] {
 /** Describes a request without its hashes, and without the topics that the caller may not describe. */
 export function summaryOf(viewer: Viewer, erasure: Described) {
   const { id, owner, link = null, createdMs, completion } = erasure
+  const keyCount =
+    erasure.kind === 'services' ? null : Buffer.byteLength(erasure.hashes, 'base64') / KEY_HASH_BYTES
+  const topics = new Set(visibleTopics(viewer, erasure))
+  // The totals would reveal something about the other topics.
+  const matches = erasure.topics.every(({ name }) => topics.has(name)) ? erasure.matches : undefined
   return {
     id,
     owner,
     link,
     created_at_ms: createdMs,
     completed_at_ms: completion?.completedMs ?? null,
-    key_count:
-      erasure.kind === 'services' ? null : Buffer.byteLength(erasure.hashes, 'base64') / KEY_HASH_BYTES,
-    topic_count: visibleTopics(viewer, erasure).length,
+    key_count: keyCount,
+    topic_count: topics.size,
+    record_count: matches?.recordCount ?? null,
+    unmatched_key_count: matches === undefined ? null : keyCount! - matches.keyCount,
+    is_count_exact: matches?.isExact ?? false,
   }
 }
 

@@ -188,7 +188,7 @@ export class Erasures {
   async submit(
     erasure: Erasure,
     owner: string,
-    provenance: Pick<ErasureDefinition, 'idempotency' | 'followUpOf'> = {},
+    provenance: Pick<ErasureDefinition, 'idempotency' | 'followUpOf' | 'matches'> = {},
   ): Promise<void> {
     const { metadata, environment } = this.context
     const definition = { ...bareErasure(erasure), disks: disksOf(metadata.image), ...provenance }

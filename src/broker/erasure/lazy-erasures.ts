@@ -1,22 +1,22 @@
 import { boundedString } from '../../base/peer-schemas.ts'
 import { erasureEntries, isErasureChange } from '../metadata/erasures.ts'
-import { DelayedCopies } from './delayed-copies.ts'
 import { type ErasureContext, REPORT_REQUEST } from './erasure-worker.ts'
 import type { Erasures } from './erasures.ts'
+import { MatchCounter } from './match-counter.ts'
 
 /** The entry point to erasure. Loads its code when the cluster has a request, or a client makes one. */
 export class LazyErasures {
   /** Null until the code has been loaded. */
   loaded: Erasures | null = null
   /** Every broker serves its queries, because a dry run needs no request. */
-  readonly delayedCopies: DelayedCopies
+  readonly counter: MatchCounter
   readonly #context: ErasureContext
   #loading: Promise<Erasures> | null = null
   #isClosed = false
 
   constructor(context: ErasureContext) {
     this.#context = context
-    this.delayedCopies = new DelayedCopies(context)
+    this.counter = new MatchCounter(context)
     const { metadata, member } = context
     if (erasureEntries(metadata.image).length > 0) void this.load()
     metadata.subscribe((change) => {

@@ -1,5 +1,13 @@
 import { tryOrNull } from '../../base/errors.ts'
-import { boundedString, integerInRange, listOf, objectOf, oneOf, optional } from '../../base/peer-schemas.ts'
+import {
+  booleanValue,
+  boundedString,
+  integerInRange,
+  listOf,
+  objectOf,
+  oneOf,
+  optional,
+} from '../../base/peer-schemas.ts'
 import type { IdempotencyKey } from '../../endpoint/idempotency-key.ts'
 import { type Erasure, isErasure } from '../../model/broker/erasure.ts'
 import { ClusterEntryType } from './cluster-entry.ts'
@@ -26,6 +34,17 @@ export interface BrokerDisk {
   readonly directoryId: string
 }
 
+/** The feature level from which a request is stored with its `matches`. */
+export const ERASURE_MATCHES_LEVEL = 2
+
+/** The records that a request covered when it was made, and how many of its keys they had. */
+export interface ErasureMatches {
+  readonly recordCount: number
+  readonly keyCount: number
+  /** False if some records were not read, so that both counts can be too low. */
+  readonly isExact: boolean
+}
+
 /** Where a request comes from. */
 interface ErasureProvenance {
   /** The brokers at the time of the request. */
@@ -34,6 +53,8 @@ interface ErasureProvenance {
   readonly link?: string | undefined
   /** Identifies a retry of the HTTP request that made this one. */
   readonly idempotency?: IdempotencyKey | undefined
+  /** Absent if the counts are unknown. */
+  readonly matches?: ErasureMatches | undefined
 }
 
 /** The part of a stored erasure request that is known when it is made. */
@@ -94,6 +115,13 @@ const isDisks = listOf(
 const isProvenance = objectOf<ErasureProvenance>({
   disks: isDisks,
   link: optional(boundedString(255)),
+  matches: optional(
+    objectOf<ErasureMatches>({
+      recordCount: integerInRange(0),
+      keyCount: integerInRange(0),
+      isExact: booleanValue,
+    }),
+  ),
   idempotency: optional(
     objectOf<IdempotencyKey>({ key: boundedString(255), requestHash: boundedString(64) }),
   ),

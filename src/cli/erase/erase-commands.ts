@@ -1,52 +1,50 @@
-import type { ErasureMatches, ErasureStatus } from '../../../sdk/javascript/src/generated/paths.ts'
+import type { ErasureStatus, ErasureSummary } from '../../../sdk/javascript/src/generated/paths.ts'
 import { sumBy } from '../../base/collections.ts'
-import { tryOrNull } from '../../base/errors.ts'
+import { nonBlankLines } from '../../base/text.ts'
 import { sleep } from '../../base/timing.ts'
 import { ERASURE_KEYS_MAX } from '../../model/broker/erasure.ts'
+import { ErasureCount, formatErasureCounts, trimKey } from '../../model/broker/erasure-count.ts'
+import { KEY_ENCODINGS, type KeyEncoding } from '../../model/formats/key-encoding.ts'
 import { CliError, usageError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { countOption, fetchPages } from '../common/http/fetch-pages.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
-import { readInputFile } from '../common/io/read-file.ts'
+import { readTextFile } from '../common/io/read-file.ts'
 import { splitLines } from '../common/io/split-lines.ts'
 import { collectStrings } from '../common/option-parsers.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
 
 const POLL_INTERVAL_MS = 500
-const ENCODINGS = ['utf8', 'base64', 'hex'] as const
 
 interface EraseOptions {
   readonly key?: readonly string[]
   readonly keysFile?: string
-  readonly keyEncoding: (typeof ENCODINGS)[number]
+  readonly keyEncoding: KeyEncoding
   readonly topics?: readonly string[]
   readonly services?: boolean
   readonly dryRun?: boolean
   readonly yes?: boolean
   readonly wait?: boolean
+  readonly allowEmpty?: boolean
   readonly idempotencyKey?: string
 }
 
+type Selection = ReturnType<typeof readSelection>
+
 async function erase(context: HttpContext, options: EraseOptions): Promise<void> {
   const { io, output, http } = context
-  const { services = false, dryRun = false, yes = false, idempotencyKey } = options
+  const { services = false, dryRun = false, yes = false, allowEmpty = false, idempotencyKey } = options
   if (services && (options.key ?? options.keysFile ?? options.topics ?? options.dryRun))
     throw usageError('--services cannot be combined with keys, --topics or --dry-run')
-  const selection = services ? null : await readSelection(options)
-  if (selection !== null && dryRun) return countMatches(context, selection)
+  const selection = services ? null : readSelection(options)
+  if (selection !== null && dryRun) return showDryRun(context, selection)
   if (!yes && !io.isInteractive)
     throw usageError(
       `an erasure cannot be undone: ${services ? '' : 'check it with --dry-run, and '}confirm it with --yes`,
     )
-  if (selection !== null) {
-    const { data } = await http.POST('/v1/erasures/preview', { body: { topics: selection.topics } })
-    io.log(`covers ${formatCount(data.topics.length, 'topic')}: ${data.topics.join(', ')}`)
-    warnOfDenied(context, data.denied_topics)
-    // A topic that is created during the prompt was not confirmed.
-    if (!yes) selection.topics = data.topics
-  }
+  const found = selection && (await checkSelection(context, selection, options))
   const subject = describeKeys(selection?.keys.length ?? null)
   if (!yes) await confirm(context, subject)
   const { data } = await http.POST('/v1/erasures', {
@@ -54,15 +52,40 @@ async function erase(context: HttpContext, options: EraseOptions): Promise<void>
     params: { header: idempotencyKey === undefined ? {} : { 'Idempotency-Key': idempotencyKey } },
   })
   output.info(`started to erase ${subject}; follow it with 'millrace erase describe ${data.id}'`)
+  for (const line of formatCounts(data)) output.info(line)
   await (options.wait ? showStatus(context, data.id, options) : output.data(data, data.id))
+  if (yes && found?.isMisread)
+    throw new CliError('records with similar keys stay: correct the keys above, and erase them too')
+  if (!allowEmpty && (data.record_count ?? found?.recordCount) === 0)
+    throw new CliError(
+      `no record matched${data.is_count_exact ? '' : ' among those that could be read'}: check the keys and topics, or pass --allow-empty; the request still applies to the archive, backups and mirrors`,
+    )
 }
 
-async function readSelection({ key = [], keysFile, keyEncoding, topics = ['*'] }: EraseOptions) {
+/** Prints what a request would cover. Resolves to null if nothing depends on a dry run. @throws CliError for doubtful keys */
+async function checkSelection(context: HttpContext, selection: Selection, { yes, allowEmpty }: EraseOptions) {
+  const { io, http } = context
+  const { data } = await http.POST('/v1/erasures/preview', { body: { topics: selection.topics } })
+  io.log(`covers ${formatCount(data.topics.length, 'topic')}: ${data.topics.join(', ')}`)
+  warnOfDenied(context, data.denied_topics)
+  // A topic that is created during the prompt was not confirmed.
+  if (!yes) selection.topics = data.topics
+  if (yes && allowEmpty && selection.keys.every((key) => trimKey(key) === key)) return null
+  const count = await countMatches(context, selection)
+  const { warnings, isMisread, isDoubtful } = count.checkKeys(selection.keys)
+  for (const warning of warnings) io.log(warning)
+  if (!yes) io.log(`would erase ${describeCount(count, selection)}`)
+  if (yes && !allowEmpty && isDoubtful)
+    throw new CliError(
+      'nothing was erased, because keys must match exactly: correct the keys above, or pass --allow-empty to erase them as written',
+    )
+  return { isMisread, recordCount: count.recordCount }
+}
+
+function readSelection({ key = [], keysFile, keyEncoding, topics = ['*'] }: EraseOptions) {
   if (key.includes('')) throw usageError('--key is empty: records without a key cannot be erased')
-  const bytes = keysFile === undefined ? Buffer.alloc(0) : await readInputFile(keysFile)
-  const text = tryOrNull(() => new TextDecoder('utf-8', { fatal: true }).decode(bytes))
-  if (text === null) throw usageError(`${keysFile} is not UTF-8: encode binary keys, and set --key-encoding`)
-  const keys = [...new Set([...key, ...text.split(/\r?\n/).filter((line) => line !== '')])]
+  const lines = keysFile === undefined ? [] : nonBlankLines(readTextFile(keysFile))
+  const keys = [...new Set([...key, ...lines.map(({ text }) => text)])]
   if (keys.length === 0) throw usageError('no keys to erase: use --key, --keys-file or --services')
   if (keys.length > ERASURE_KEYS_MAX)
     throw usageError(`a request takes at most ${ERASURE_KEYS_MAX} keys, not ${keys.length}: split the file`)
@@ -86,27 +109,32 @@ function describeKeys(count: number | null): string {
   return count === null ? "the services' deleted state" : formatCount(count, 'key')
 }
 
-async function countMatches(context: HttpContext, selection: Awaited<ReturnType<typeof readSelection>>) {
-  const { io, output, http } = context
-  const totals = new Map<string, ErasureMatches>()
+async function countMatches({ io, http }: HttpContext, selection: Selection) {
+  const count = new ErasureCount()
   try {
-    for (let cursor: string | null = ''; cursor !== null; ) {
-      const body: typeof selection & { cursor: string } = { ...selection, cursor }
-      const { data } = await http.POST('/v1/erasures/preview', { body })
-      if (cursor === '') warnOfDenied(context, data.denied_topics)
-      for (const { topic, count, warning } of data.matches) {
-        const total = totals.get(topic)
-        const sum = count === null ? null : count + (total?.count ?? 0)
-        totals.set(topic, { topic, count: sum, warning: warning ?? total?.warning ?? null })
-      }
-      io.setStatus(`reading topic ${totals.size} of ${data.topics.length}`)
-      cursor = data.next
+    while (count.next !== null) {
+      const { data } = await http.POST('/v1/erasures/preview', { body: { ...selection, cursor: count.next } })
+      io.setStatus(`reading topic ${count.add(data).topics.size} of ${data.topics.length}`)
     }
   } finally {
     io.setStatus('')
   }
-  const rows = [...totals.values()]
-  const isExact = rows.every(({ warning }) => warning === null)
+  return count
+}
+
+function describeCount({ recordCount, isExact, topics, matchedKeys }: ErasureCount, { keys }: Selection) {
+  const place = `in ${formatCount(topics.size, 'topic')}`
+  if (recordCount === null) return `an unknown number of records ${place}`
+  return `${isExact ? '' : 'at least '}${formatCount(recordCount, 'record')} ${place}; ${matchedKeys.size} of ${describeKeys(keys.length)} matched`
+}
+
+async function showDryRun(context: HttpContext, selection: Selection) {
+  const { io, output, http } = context
+  const { data } = await http.POST('/v1/erasures/preview', { body: { topics: selection.topics } })
+  warnOfDenied(context, data.denied_topics)
+  const count = await countMatches(context, selection)
+  const { isExact } = count
+  const rows = [...count.topics.values()]
   await output.list(rows, {
     columns: [
       { title: 'TOPIC', value: ({ topic }) => topic },
@@ -114,13 +142,8 @@ async function countMatches(context: HttpContext, selection: Awaited<ReturnType<
       { title: 'WARNING', isHidden: isExact, value: ({ warning }) => warning },
     ],
   })
-  const found = formatCount(
-    sumBy(rows, ({ count }) => count ?? 0),
-    'record',
-  )
-  output.info(
-    `dry run: would erase ${isExact ? '' : 'at least '}${found} in ${formatCount(rows.length, 'topic')}`,
-  )
+  for (const warning of count.checkKeys(selection.keys).warnings) io.log(warning)
+  output.info(`dry run: would erase ${describeCount(count, selection)}`)
 }
 
 async function showStatus(
@@ -154,6 +177,13 @@ function formatPending(copy: ErasureStatus['pending'][number]): string {
   return `pending: ${nameOf(copy)}${topic === null ? '' : `, ${topic} [${partition}]`}${reason === null ? '' : `: ${reason}`}`
 }
 
+function formatCounts(summary: ErasureSummary): string[] {
+  if (summary.key_count === null) return []
+  const { records, unmatchedKeys } = formatErasureCounts(summary)
+  const label = summary.completed_at_ms === null ? 'records to remove' : 'records removed'
+  return [`${label}: ${records}`, `keys that matched no record: ${unmatchedKeys}`]
+}
+
 function formatStatus(status: ErasureStatus): string[] {
   const { id, completed_at_ms, copies, pending } = status
   const unlisted = sumBy(copies, (group) => group.pending) - pending.length
@@ -161,6 +191,7 @@ function formatStatus(status: ErasureStatus): string[] {
     `erasure ${id}: ${completed_at_ms === null ? 'open' : `completed at ${formatTimestamp(completed_at_ms)}`}`,
     `requested at ${formatTimestamp(status.created_at_ms)} by ${status.link === null ? status.owner : `link ${status.link}`}`,
     `erases ${describeKeys(status.key_count)} in ${status.topics.join(', ') || 'topics that you may not describe'}`,
+    ...formatCounts(status),
     ...copies.map((group) => `  ${nameOf(group)}: ${group.done} of ${group.done + group.pending} done`),
     ...pending.map(formatPending),
     ...(unlisted > 0 ? [`pending: ${unlisted} more`] : []),
@@ -190,6 +221,11 @@ async function listErasures({ output, http }: HttpContext, { count }: { readonly
       { title: 'OWNER', value: ({ owner, link }) => (link === null ? owner : `link ${link}`) },
       { title: 'KEYS', value: ({ key_count }) => key_count ?? 'services' },
       { title: 'TOPICS', numeric: true, value: ({ topic_count }) => topic_count },
+      { title: 'RECORDS', value: (erasure) => erasure.key_count && formatErasureCounts(erasure).records },
+      {
+        title: 'UNMATCHED-KEYS',
+        value: (erasure) => erasure.key_count && formatErasureCounts(erasure).unmatchedKeys,
+      },
     ],
   })
 }
@@ -201,7 +237,7 @@ export function addEraseCommands(program: CliCommand): void {
     .description('erase the records with given keys from every copy (GDPR right to erasure)')
     .option('--key <key>', 'a record key; repeatable', collectStrings)
     .option('--keys-file <file>', 'a file with one key per line')
-    .choiceOption('--key-encoding <name>', 'the encoding of the keys', ENCODINGS, 'utf8')
+    .choiceOption('--key-encoding <name>', 'the encoding of the keys', KEY_ENCODINGS, 'utf8')
     .option(
       '--topics <pattern,...>',
       'topic names, or patterns with *; repeatable (default: all topics that you may delete)',
@@ -210,6 +246,7 @@ export function addEraseCommands(program: CliCommand): void {
     .option('--services', "erase deleted jobs, Redis keys and other state from the services' logs")
     .option('--dry-run', 'count the matching records in each topic, and erase nothing')
     .option('--yes', 'erase without a confirmation prompt')
+    .option('--allow-empty', 'succeed even if no record matches, as for keys that only backups have')
     .option('--wait', waitHelp)
     .option(
       '--idempotency-key <text>',

@@ -24,6 +24,8 @@ export interface DeadLetterPartition extends TopicPartition {
 /** The number of newest records whose failure reasons a summary counts. */
 const SAMPLE_SIZE = 100
 const SAMPLE_BYTES_MAX = 2 * 1024 * 1024
+/** A summary reads a topic with at most this many offsets, to count its records. */
+const COUNTED_OFFSETS_MAX = 10_000
 
 /** Returns whether a topic has a conventional dead-letter name, or its newest record is a dead letter. */
 export async function isDeadLetterTopic(scan: Scanner, topic: string): Promise<boolean> {
@@ -85,13 +87,30 @@ export async function summarizeDeadLetters(
     bytesMax: SAMPLE_BYTES_MAX,
   })
   return {
-    records: ranges.reduce((sum, { start, end }) => sum + end - start, 0),
-    pending: ranges.reduce((sum, { start, end, redriven }) => sum + redriven.countPending(start, end), 0),
     /** The partitions that the counts may omit. */
     unavailable,
+    ...(await countDeadLetters(scan, topic, ranges)),
     newestMs: samples[0]?.timestampMs ?? null,
     reasons: countReasons(samples.toReversed()),
   }
+}
+
+/** Counts the records of a small topic. In a large one it counts offsets, which include erased records. */
+async function countDeadLetters(scan: Scanner, topic: string, ranges: readonly DeadLetterPartition[]) {
+  const offsets = {
+    records: ranges.reduce((sum, { start, end }) => sum + end - start, 0),
+    pending: ranges.reduce((sum, { start, end, redriven }) => sum + redriven.countPending(start, end), 0),
+  }
+  if (offsets.records === 0 || offsets.records > COUNTED_OFFSETS_MAX) return offsets
+  const progress = new Map(ranges.map(({ partition, redriven }) => [partition, redriven]))
+  const counts = { records: 0, pending: 0 }
+  const matches = ({ partition, offset }: ConsumedRecord) => {
+    counts.records++
+    if (!progress.get(partition)?.has(offset)) counts.pending++
+    return false
+  }
+  const page = await scan({ topic, direction: 'forward', matches, recordsMax: 1, bytesMax: SAMPLE_BYTES_MAX })
+  return page.remainingCount + page.skipped.length === 0 ? counts : offsets
 }
 
 /** Counts the failure reasons in the headers of dead-lettered records, most frequent first. */

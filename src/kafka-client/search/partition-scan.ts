@@ -19,6 +19,7 @@ import { decompressBatchAsync, needsAsyncDecompression } from '../../protocol/re
 import { InvalidResponseError, missingEntryError, throwOnError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
 import { type FetchOutcome, fetchPartitions, withoutWait } from '../consume/fetch-request.ts'
+import type { IsolationLevel } from '../consume/offset-lookup.ts'
 import type { ConsumedRecord } from '../record.ts'
 import { partitionKey } from '../topic-partition.ts'
 import type { RecordPredicate } from './record-filter.ts'
@@ -36,6 +37,7 @@ export interface ScanContext {
   readonly cluster: Cluster
   readonly topic: string
   readonly isForward: boolean
+  readonly isolationLevel: IsolationLevel
   readonly recordsMax: number
   readonly matches: RecordPredicate | null
   readonly limits: DecompressionLimits
@@ -174,9 +176,9 @@ export class PartitionScan {
   }
 
   #fetch(offset: number): Promise<FetchOutcome> {
-    const { cluster, topic } = this.#context
+    const { cluster, topic, isolationLevel } = this.#context
     const { partition } = this
-    const limits = { ...withoutWait(this.#fetchBytes, 1), minBytes: 1 }
+    const limits = { ...withoutWait(this.#fetchBytes, isolationLevel), minBytes: 1 }
     return cluster.withRetries({ topics: [topic] }, async () => {
       const entries = [{ topic, partition, offset, topicId: (await cluster.topic(topic)).id }]
       const nodeId = await cluster.leader(topic, partition)

@@ -2,7 +2,7 @@ import { TimeSlice } from '../../base/time-slice.ts'
 import { type DecompressionLimits, EVENT_LOOP_LIMITS } from '../../protocol/compression.ts'
 import { InvalidOperationError, ignoreClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
-import { offsetsAt, READ_COMMITTED } from '../consume/offset-lookup.ts'
+import { type IsolationLevel, offsetsAt, READ_COMMITTED } from '../consume/offset-lookup.ts'
 import type { ConsumedRecord } from '../record.ts'
 import { partitionKey, type StartPosition } from '../topic-partition.ts'
 import { PartitionScan, type ScanContext, type SkippedRange } from './partition-scan.ts'
@@ -39,6 +39,8 @@ export interface ScanOptions {
   readonly durationMsMax?: number
   /** Batches beyond these limits are skipped. Default: limits that are safe inside a broker. */
   readonly limits?: DecompressionLimits
+  /** Default: only committed records. */
+  readonly isolationLevel?: IsolationLevel
   readonly aborted?: AbortSignal
 }
 
@@ -78,14 +80,21 @@ export type Scanner = (options: ScanOptions) => Promise<ScanPage>
  * @throws ClientError if the topic or partition does not exist or cannot be read
  */
 export async function scanRecords(cluster: Cluster, options: ScanOptions): Promise<ScanPage> {
-  const { topic, recordsMax, matches = null, limits = EVENT_LOOP_LIMITS } = options
+  const {
+    topic,
+    recordsMax,
+    matches = null,
+    limits = EVENT_LOOP_LIMITS,
+    isolationLevel = READ_COMMITTED,
+  } = options
   const isForward = options.direction === 'forward'
-  const { ranges, cursor, unavailable } = await resolveRanges(cluster, options)
+  const { ranges, cursor, unavailable } = await resolveRanges(cluster, options, isolationLevel)
   const timeSlice = new TimeSlice(cluster.environment)
   const context: ScanContext = {
     cluster,
     topic,
     isForward,
+    isolationLevel,
     recordsMax,
     matches,
     limits,
@@ -163,7 +172,7 @@ async function merge(
 }
 
 /** Returns the offset range of each partition to scan, and the offset in it at which the page starts. */
-async function resolveRanges(cluster: Cluster, options: ScanOptions) {
+async function resolveRanges(cluster: Cluster, options: ScanOptions, isolationLevel: IsolationLevel) {
   const { topic, partition, direction, from, start: first = { kind: 'earliest' } } = options
   cluster.invalidateTopic(topic)
   const { partitions } = await cluster.topic(topic)
@@ -181,7 +190,7 @@ async function resolveRanges(cluster: Cluster, options: ScanOptions) {
   const cursor = partitions.map(({ index }) => (given === null ? '' : (given[index] ?? '0')))
   // A later page must start a partition that has no leader now at the same position.
   if (given === null) for (const { index } of selected) cursor[index] = cursorEntryOf(from, direction)
-  const resolve = (position: StartPosition) => offsetsAt(cluster, led, position, READ_COMMITTED)
+  const resolve = (position: StartPosition) => offsetsAt(cluster, led, position, isolationLevel)
   const resolved = typeof from === 'object' ? await resolve(from) : null
   const [starts, ends] = await Promise.all([resolve(first), resolve({ kind: 'latest' })])
   const ranges = led.map((entry) => {

@@ -57,7 +57,7 @@ it('runs the examples of the guide, and erases nothing without confirmation', as
     /^0: .*completed at/,
   )
   expect(await cli(`erase --key ${KEY} --key ${KEY}x --dry-run`)).toMatch(/would erase 0 records/)
-  expect(await cli(`erase --key ${KEY}`, 'erase\n')).toMatch(/^0: \w{24}\n/)
+  expect(await cli(`erase --key ${KEY} --allow-empty`, 'erase\n')).toMatch(/^0: \w{24}\n/)
 
   const [, key, body] = /Idempotency-Key: (.*)' \\\n.*'(.*)'/.exec(GUIDE)!
   const headers = { 'idempotency-key': key!, 'content-type': 'application/json' }

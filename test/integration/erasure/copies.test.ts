@@ -70,6 +70,8 @@ it.each([1, 3])('counts each long-delayed record once in a dry run on %i brokers
     await untilStored(fixture, '__millrace_delayed_copies', `${MARKER}-${topic}`)
     await untilStored(fixture, topic, MARKER, false)
   }
+  const copied = await call<ErasurePreview>('POST', 'erasures/preview', { keys: ['q', 'x'], topics: ['d'] })
+  expect(copied.matched_keys).toEqual([1])
   await fixture.alter({ 'retention.ms': '-1' }, 'd')
   await produce('d', 'x', `${MARKER}-d`, later)
   for (const _ of fixture.running) {

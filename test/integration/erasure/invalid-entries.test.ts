@@ -50,7 +50,7 @@ it('reports an invalid request until an operator discards it, and continues with
   expect(await (await fetch(`${api.httpUrl}/metrics`)).text()).toMatch(
     /millrace_erasure_open_requests 1\n.*millrace_erasure_oldest_open_seconds \d{10}/s,
   )
-  const [, valid] = /erasure (\w+): completed/.exec(await cli('erase --key k --yes --wait'))!
+  const [, valid] = /erasure (\w+): completed/.exec(await cli('erase --key k --allow-empty --yes --wait'))!
   expect(await cli(`cluster discard-entry erasure:${valid} --yes`)).toMatch(/no invalid entry/)
   expect(await cli(`cluster discard-entry erasure:${ID}`)).toMatch(/^2: .*--yes/)
   expect(await cli(`cluster discard-entry erasure:${ID} --yes`)).toMatch(/^0: /)

@@ -2322,6 +2322,12 @@ export type ErasureSummary = {
   "key_count": number | null
   /** The number of covered topics that you may describe. */
   "topic_count": number
+  /** The number of records that the request removes, counted when it was made. Null if unknown. */
+  "record_count": number | null
+  /** The number of keys that matched no record. Null if unknown. */
+  "unmatched_key_count": number | null
+  /** False if some records were not read, so that more records and keys can have matched. */
+  "is_count_exact": boolean
 }
 
 /** One page of erasure requests. */
@@ -2347,10 +2353,18 @@ export type ErasurePreviewRequest = {
 export type ErasureMatches = {
   /** The topic name. */
   "topic": string
-  /** The number of committed records that match. Null if you may not read the topic. */
+  /** The number of records that match. Null if the topic could not be read. */
   "count": number | null
   /** Why some records were not counted, or null. */
   "warning": string | null
+}
+
+/** The key of a record that differs from one of `keys` only in the spaces, quotes or separators around it. */
+export type ErasureNearMiss = {
+  /** The index among the distinct `keys`. */
+  "index": number
+  /** The record's key. A request would not erase it. */
+  "found": string
 }
 
 /** One page of a dry run. */
@@ -2361,6 +2375,10 @@ export type ErasurePreview = {
   "denied_topics": (string)[]
   /** The counts of this page. Add up those of one topic over all pages. */
   "matches": (ErasureMatches)[]
+  /** The indexes among the distinct `keys` of those that match in this page. */
+  "matched_keys": (number)[]
+  /** The near misses of this page, at most one per key. */
+  "near_misses": (ErasureNearMiss)[]
   /** Pass this value as `cursor` to get the next page. Null on the last page. */
   "next": string | null
 }
@@ -2429,6 +2447,12 @@ export type ErasureStatus = {
   "key_count": number | null
   /** The number of covered topics that you may describe. */
   "topic_count": number
+  /** The number of records that the request removes, counted when it was made. Null if unknown. */
+  "record_count": number | null
+  /** The number of keys that matched no record. Null if unknown. */
+  "unmatched_key_count": number | null
+  /** False if some records were not read, so that more records and keys can have matched. */
+  "is_count_exact": boolean
   /** The covered topics that you may describe. */
   "topics": (string)[]
   /** The copies of those topics, by kind and broker. */

@@ -1,5 +1,6 @@
 import { useEffect, useState } from 'preact/hooks'
-import type { ErasureMatches } from '../../../../sdk/javascript/src/generated/paths.ts'
+import { decodeText, nonBlankLines } from '../../../base/text.ts'
+import { ErasureCount } from '../../../model/broker/erasure-count.ts'
 import { api, errorMessage } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatCount, formatNumber } from '../../lib/format.ts'
@@ -9,13 +10,19 @@ import { Action, type Form } from '../../ui/action.tsx'
 import { SelectField, TextField } from '../../ui/fields.tsx'
 import { Loaded, Notice } from '../../ui/status.tsx'
 import { Table } from '../../ui/table.tsx'
+import { KEY_ENCODING_LABELS } from '../records/record-content.ts'
 
-const ENCODINGS = { utf8: 'Text', base64: 'Base64', hex: 'Hexadecimal' }
-const INITIAL = { keys: '', key_encoding: 'utf8' as keyof typeof ENCODINGS, topics: '*' }
+/** `checked` is the selection whose dry run has ended. */
+const INITIAL = {
+  keys: '',
+  key_encoding: 'utf8' as keyof typeof KEY_ENCODING_LABELS,
+  topics: '*',
+  checked: '',
+}
 type Values = typeof INITIAL
 
 function selectionOf({ keys, key_encoding, topics }: Values) {
-  const lines = keys.split(/\r?\n/).filter((line) => line !== '')
+  const lines = [...new Set(nonBlankLines(keys).map(({ text }) => text))]
   return { keys: lines, key_encoding, topics: topics.split(/[\s,]+/).filter((entry) => entry !== '') }
 }
 
@@ -49,6 +56,7 @@ export function EraseActions() {
         permission={['delete', 'topic']}
         initial={INITIAL}
         fields={EraseFields}
+        isReady={(values) => values.checked === JSON.stringify(selectionOf(values))}
         command={(values) => {
           const { keys, key_encoding, topics } = selectionOf(values)
           const source = keys.length > 5 ? { 'keys-file': 'keys.txt' } : { key: keys }
@@ -64,7 +72,15 @@ export function EraseActions() {
 }
 
 function EraseFields({ values, set, bind }: Form<Values>) {
-  const { topics } = selectionOf(values)
+  const selection = selectionOf(values)
+  const { topics } = selection
+  const id = JSON.stringify(selection)
+  const [fileError, setFileError] = useState('')
+  async function load(file: File | undefined): Promise<void> {
+    set({ keys: '' })
+    setFileError('')
+    if (file) set({ keys: decodeText(new Uint8Array(await file.arrayBuffer()), file.name) })
+  }
   const coverage = useQuery(
     topics,
     (signal) => api.POST('/v1/erasures/preview', { body: { topics }, signal }),
@@ -80,12 +96,13 @@ function EraseFields({ values, set, bind }: Form<Values>) {
         Load keys from a file
         <input
           type="file"
-          onChange={async ({ currentTarget }) =>
-            set({ keys: (await currentTarget.files?.[0]?.text()) ?? '' })
+          onChange={({ currentTarget }) =>
+            load(currentTarget.files?.[0]).catch((error) => setFileError(errorMessage(error)))
           }
         />
       </label>
-      <SelectField label="Key encoding" options={ENCODINGS} {...bind('key_encoding')} />
+      {fileError && <Notice tone="bad">{fileError}</Notice>}
+      <SelectField label="Key encoding" options={KEY_ENCODING_LABELS} {...bind('key_encoding')} />
       <TextField label="Topics" hint="Names or patterns with *, separated by commas." {...bind('topics')} />
       <Loaded query={coverage}>
         {({ topics: covered, denied_topics: denied }) => (
@@ -98,7 +115,9 @@ function EraseFields({ values, set, bind }: Form<Values>) {
           </Notice>
         )}
       </Loaded>
-      <DryRun key={JSON.stringify(values)} values={values} />
+      {selection.keys.length > 0 && (
+        <DryRun key={id} selection={selection} onEnd={() => values.checked !== id && set({ checked: id })} />
+      )}
     </>
   )
 }
@@ -107,46 +126,58 @@ function abbreviate(names: readonly string[]): string {
   return names.slice(0, 30).join(', ') + (names.length > 30 ? ` and ${names.length - 30} more` : '')
 }
 
-/** Counts the matches page by page. Closing the dialog or changing a field cancels the count. */
-function DryRun({ values }: { readonly values: Values }) {
-  const [isRunning, setRunning] = useState(false)
-  const [result, setResult] = useState<{ rows?: ErasureMatches[]; isDone?: boolean; error?: string }>({})
-  useEffect(() => {
-    if (!isRunning) return
-    const controller = new AbortController()
-    const { signal } = controller
-    const totals = new Map<string, ErasureMatches>()
-    async function countFrom(cursor: string): Promise<void> {
-      const { data } = await api.POST('/v1/erasures/preview', {
-        body: { ...selectionOf(values), cursor },
-        signal,
-      })
-      for (const { topic, count, warning } of data.matches) {
-        const total = totals.get(topic)
-        const sum = count === null ? null : count + (total?.count ?? 0)
-        totals.set(topic, { topic, count: sum, warning: warning ?? total?.warning ?? null })
-      }
-      setResult({ rows: [...totals.values()], isDone: data.next === null })
-      if (data.next !== null) return countFrom(data.next)
-    }
-    countFrom('')
-      .catch((error) => signal.aborted || setResult({ error: errorMessage(error) }))
-      .finally(() => signal.aborted || setRunning(false))
-    return () => controller.abort()
-  }, [isRunning])
+interface DryRunProps {
+  readonly selection: ReturnType<typeof selectionOf>
+  /** Runs when the count has finished or failed, or the user has skipped it. */
+  readonly onEnd: () => void
+}
+
+/** Counts the matches page by page, and names the keys that look misread. Unmounting it cancels the count. */
+function DryRun({ selection, onEnd }: DryRunProps) {
+  const [run, setRun] = useState({ number: 0, isSkipped: false })
+  const { data, error } = useQuery<ErasureCount>(
+    run.isSkipped ? null : [run.number],
+    async (signal, count = new ErasureCount()) => {
+      const body = { ...selection, cursor: count.next! }
+      count.add((await api.POST('/v1/erasures/preview', { body, signal })).data)
+      return { data: count, isPartial: count.next !== null }
+    },
+    { refreshMs: null, debounceMs: 500 },
+  )
+  const hasEnded = run.isSkipped || error !== undefined || data?.next === null
+  useEffect(() => void (hasEnded && onEnd()), [hasEnded])
+  const count = data ?? new ErasureCount()
+  const { warnings } = count.checkKeys(selection.keys)
   return (
     <>
       <div class="row">
-        <button type="button" disabled={values.keys === ''} onClick={() => setRunning(!isRunning)}>
-          {isRunning ? 'Stop the dry run' : 'Dry run'}
+        <button type="button" onClick={() => setRun({ number: run.number + 1, isSkipped: false })}>
+          Dry run
         </button>
-        {result.isDone === false && <span class="muted">The counts are incomplete.</span>}
+        {!hasEnded && (
+          <button type="button" onClick={() => setRun({ ...run, isSkipped: true })}>
+            Skip counting
+          </button>
+        )}
+        {count.recordCount !== null && (
+          <span>
+            {count.isExact ? 'Found' : 'Found at least'} {formatCount(count.recordCount, 'record')}, with{' '}
+            {formatNumber(count.matchedKeys.size)} of {formatCount(selection.keys.length, 'key')}.
+          </span>
+        )}
       </div>
-      {result.error && <Notice tone="bad">{result.error}</Notice>}
-      {result.rows && (
+      {error !== undefined && <Notice tone="bad">{errorMessage(error)}</Notice>}
+      {hasEnded && warnings.length > 0 && (
+        <Notice tone="warning" title="Keys must match exactly">
+          {warnings.map((warning) => (
+            <p key={warning}>{warning}</p>
+          ))}
+        </Notice>
+      )}
+      {data && (
         <Table
           label="Matches"
-          rows={result.rows.filter(({ count, warning }) => count !== 0 || warning !== null)}
+          rows={[...count.topics.values()].filter(({ count, warning }) => count !== 0 || warning !== null)}
           rowKey={({ topic }) => topic}
           columns={[
             { header: 'Topic', cell: ({ topic }) => topic },

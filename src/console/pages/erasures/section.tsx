@@ -1,5 +1,6 @@
 import { Eraser } from 'lucide'
-import type { ErasureStatus } from '../../../../sdk/javascript/src/generated/paths.ts'
+import type { ErasureStatus, ErasureSummary } from '../../../../sdk/javascript/src/generated/paths.ts'
+import { formatErasureCounts } from '../../../model/broker/erasure-count.ts'
 import { formatNumber } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
 import type { Section } from '../../lib/section.ts'
@@ -24,6 +25,16 @@ function State({ isDone }: { readonly isDone: boolean }) {
   return <Badge tone={isDone ? 'good' : 'warning'}>{isDone ? 'Done' : 'Pending'}</Badge>
 }
 
+/** A request is plainly done only if each of its keys is known to have matched. */
+function RequestState({ completed_at_ms, key_count, record_count, unmatched_key_count }: ErasureSummary) {
+  if (completed_at_ms === null || key_count === null || unmatched_key_count === 0)
+    return <State isDone={completed_at_ms !== null} />
+  if (record_count === null) return <Badge tone="neutral">Done, not counted</Badge>
+  return (
+    <Badge tone="warning">{record_count === 0 ? 'No record matched' : 'Done, some keys not found'}</Badge>
+  )
+}
+
 function ErasureList() {
   const { cursor, limit } = listParameters()
   return (
@@ -40,11 +51,21 @@ function ErasureList() {
         empty={<Empty title="No erasure requests" />}
         columns={[
           { header: 'ID', cell: ({ id }) => <a href={href(['erasures', id])}>{id}</a> },
-          { header: 'State', cell: ({ completed_at_ms }) => <State isDone={completed_at_ms !== null} /> },
+          { header: 'State', cell: (erasure) => <RequestState {...erasure} /> },
           { header: 'Requested', cell: ({ created_at_ms }) => <Time value={created_at_ms} /> },
           { header: 'Owner', cell: ({ owner }) => owner },
           { header: 'Keys', kind: 'number', cell: ({ key_count }) => key_count ?? 'Service state' },
           { header: 'Topics', kind: 'number', cell: ({ topic_count }) => topic_count },
+          {
+            header: 'Records',
+            kind: 'number',
+            cell: (erasure) => erasure.key_count && formatErasureCounts(erasure).records,
+          },
+          {
+            header: 'Unmatched keys',
+            kind: 'number',
+            cell: (erasure) => erasure.key_count && formatErasureCounts(erasure).unmatchedKeys,
+          },
         ]}
       />
     </Page>
@@ -53,7 +74,7 @@ function ErasureList() {
 
 function ErasurePage({ id }: { readonly id: string }) {
   const query = useGet('/v1/erasures/{id}', { path: { id } })
-  const status = query.data && <State isDone={query.data.completed_at_ms !== null} />
+  const status = query.data && <RequestState {...query.data} />
   return (
     <Page title={id} parents={[['Erasures', href(['erasures'])]]} status={status}>
       <Loaded query={query}>{(erasure) => <Status {...erasure} />}</Loaded>
@@ -73,8 +94,15 @@ function Status({
     pending
       .filter((copy) => copy.kind === kind && copy.broker_id === broker_id && copy.topic !== null)
       .map(({ topic, partition }) => `${topic} [${partition}]`)
+  const counts = request.key_count === null ? null : formatErasureCounts(request)
   return (
     <>
+      {request.record_count === 0 && (
+        <Notice tone="warning">
+          The keys matched 0 records: check the keys and topics. The request still applies to the archive,
+          backups and mirrors.
+        </Notice>
+      )}
       {[...new Set(pending.flatMap(({ reason }) => reason ?? []))].slice(0, REASONS_MAX).map((reason) => (
         <Notice key={reason} tone="warning">
           The request is waiting: {reason}
@@ -93,6 +121,8 @@ function Status({
             Requested: <Time value={request.created_at_ms} />,
             Completed: completed_at_ms !== null && <Time value={completed_at_ms} />,
             Keys: request.key_count ?? 'Service state',
+            [completed_at_ms === null ? 'Records to remove' : 'Records removed']: counts?.records,
+            'Keys that matched no record': counts?.unmatchedKeys,
             Topics: request.topics.join(', '),
           }}
         />
