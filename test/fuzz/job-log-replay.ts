@@ -114,7 +114,7 @@ class RandomLeader {
     if (random.chance(0.05)) return { kind: 'pause-queue', queue, isPaused: random.chance(0.4) }
     const jobs = Array.from({ length: 1 + random.below(4) }, (_, index) => ({
       payload: '1',
-      priority: random.below(10),
+      priority: random.below(10) * 50 - 200,
       delayMs: random.length(300),
       deduplicationId: random.pick([undefined, undefined, 'x', 'y']),
       group: random.pick([undefined, 'ann', 'bob']),

@@ -39,7 +39,7 @@ const WRONG_ARGUMENTS: Record<string, unknown[][]> = {
       ['a', 1],
       [
         5,
-        { priority: 10 },
+        { priority: 256 },
         { priority: '1' },
         { delayMs: '1' },
         { delayMs: Number.POSITIVE_INFINITY },

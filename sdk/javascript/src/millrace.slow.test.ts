@@ -116,7 +116,7 @@ describe('batching', () => {
     await queues.set(name)
     const outcomes = await outcomesOf([
       jobs.enqueue(name, 1n),
-      jobs.enqueue(name, 1, { priority: -1 }),
+      jobs.enqueue(name, 1, { priority: -256 }),
       jobs.enqueue(name, '€'.repeat(90_000)),
       ...range(6).map(() => jobs.enqueue(name, '€'.repeat(80_000))),
     ])

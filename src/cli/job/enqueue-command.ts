@@ -4,7 +4,7 @@ import { usageError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { readTextLines } from '../common/io/split-lines.ts'
-import { collectStrings, parseDurationMs, parseNonNegative } from '../common/option-parsers.ts'
+import { collectStrings, parseDurationMs, parseInteger } from '../common/option-parsers.ts'
 import { type RetryOptions, toRetry, withRetryOptions } from './retry-options.ts'
 
 interface EnqueueOptions extends RetryOptions {
@@ -114,7 +114,7 @@ export function defineJobEnqueueCommand(command: CliCommand): void {
     .option('--text', 'treat each payload as a string instead of JSON')
     .option('--delay <duration>', 'time before a worker can take the job', parseDurationMs)
     .option('--run-at <time>', 'time when a worker can take the job, such as 2027-01-31T09:00:00Z')
-    .option('--priority <number>', 'priority from 0 to 9; higher runs first (default: 0)', parseNonNegative)
+    .option('--priority <number>', 'priority from -255 to 255; higher runs first (default: 0)', parseInteger)
     .option('--deduplication-id <id>', 'add no job if an unfinished job has this ID')
     .option(
       '--idempotency-key <key>',

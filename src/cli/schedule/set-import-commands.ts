@@ -31,7 +31,7 @@ import {
   collectStrings,
   parseCount,
   parseDurationMs,
-  parseNonNegative,
+  parseInteger,
 } from '../common/option-parsers.ts'
 import { toRetry } from '../job/retry-options.ts'
 import {
@@ -234,8 +234,8 @@ function withTargetOptions(command: CliCommand): CliCommand {
     .option('--group <name>', "group of each run's job")
     .option(
       '--priority <number>',
-      "priority of each run's job, from 0 to 9; workers receive higher priorities first (default: 0)",
-      parseNonNegative,
+      "priority of each run's job, from -255 to 255; workers receive higher priorities first (default: 0)",
+      parseInteger,
     )
     .option(
       '--attempts <count>',

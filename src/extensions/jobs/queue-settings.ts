@@ -168,3 +168,24 @@ export function queueOwnerPermissions({
   // Dead letters contain the payloads.
   return [{ operation: 'read', type: 'queue', name }, ...autoCreatedTopicPermissions(topic)]
 }
+
+export const PRIORITY_MAX = 255
+/** The first feature level at which a priority can be outside 0 to 9. */
+const WIDE_PRIORITY_LEVEL = 2
+
+export const PRIORITY_SCHEMA = withRequirement(
+  integer('Workers receive jobs with a higher priority first. Default: 0.', {
+    minimum: -PRIORITY_MAX,
+    maximum: PRIORITY_MAX,
+  }),
+  `be an integer from -${PRIORITY_MAX} to ${PRIORITY_MAX}`,
+)
+
+/** Returns why the cluster cannot store a priority yet, or null. */
+export function priorityError(
+  { priority = 0 }: { priority?: number | undefined },
+  featureLevel: number,
+): string | null {
+  if (featureLevel >= WIDE_PRIORITY_LEVEL || (priority >= 0 && priority <= 9)) return null
+  return `the priority is ${priority}, but must be from 0 to 9 until the upgrade is finalized: run 'millrace cluster features --upgrade'`
+}

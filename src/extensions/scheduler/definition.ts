@@ -14,6 +14,7 @@ import {
 import type { Owner } from '../../model/security/owner.ts'
 import {
   JOB_NAME_SCHEMA,
+  PRIORITY_SCHEMA,
   RETRY_SCHEMA,
   TIMEOUT_BOUNDS,
   VALUE_DEPTH_MAX,
@@ -85,10 +86,7 @@ const MISFIRE = exactObject('Misfire', {
 const JOB_FIELDS = {
   name: JOB_NAME_SCHEMA,
   payload: { description: "The payload of each run's job: any JSON value. Default: null." },
-  priority: integer('Workers receive jobs with a higher priority first. Default: 0.', {
-    minimum: 0,
-    maximum: 9,
-  }),
+  priority: PRIORITY_SCHEMA,
   retry: RETRY_SCHEMA,
   timeout_ms: integer(
     "Each attempt fails after this many milliseconds. Default: the queue's `timeout_ms`.",

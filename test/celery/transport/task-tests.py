@@ -231,8 +231,11 @@ def test_a_killed_worker_loses_only_the_task_that_it_has_acknowledged(shop):
 
 
 def test_priorities_and_routes(shop):
-    for priority in (1, 9, 5, 200):
+    for priority in (1, 9, 255, 10):
         shop.hold(f"p{priority}", is_held=False, priority=priority)
+    for priority in (-1, 256, 1.5, "high"):
+        with pytest.raises(InvalidRequestError, match="an integer from 0 to 255"):
+            shop.send("echo", priority=priority)
     shop.send("echo", exchange="topics", routing_key="feed.import", queue="feeds")
     shop.send("echo", queue="mail:high priority")
     with pytest.raises(InvalidRequestError, match="no declared queue receives routing key 'lost'"):
@@ -242,7 +245,7 @@ def test_priorities_and_routes(shop):
     shop.worker()
 
     eventually(lambda: len(shop.starts()) == 4)
-    assert shop.starts() == ["p9", "p200", "p5", "p1"]
+    assert shop.starts() == ["p255", "p10", "p9", "p1"]
 
     def completed():
         return [queue.counts.completed for queue in shop.client.queues.list(prefix=shop.prefix)]
@@ -263,8 +266,8 @@ def test_an_option_of_another_transport_is_logged_once(shop, caplog):
 def test_purge_count_and_the_priority_order_of_redis(shop):
     shop.configure({"reverse_priorities": True})
     shop.send("echo")
-    shop.send("echo", priority=9, countdown=DAY)
-    assert [job.priority for job in shop.jobs()] == [9, 0]
+    shop.send("echo", priority=255, countdown=DAY)
+    assert [job.priority for job in shop.jobs()] == [9, -246]
     with shop.app.connection() as connection:
         assert connection.default_channel.queue_declare("celery", passive=True).message_count == 1
         with pytest.raises(connection.channel_errors):

@@ -247,21 +247,21 @@ export const QUEUE_SCENARIOS: Record<string, Scenario> = {
       for (const priority of [1, 0, 9]) await add(priority, priority ? { priority } : {})
       work(async ({ data }) => order.push(data))
       await eventually(() => expect(order).toHaveLength(3))
-      return { order, ten: await succeeds(add(10, { priority: 10, delay: HOUR_MS })) }
+      return { order, large: await succeeds(add(256, { priority: 256, delay: HOUR_MS })) }
     },
     async millrace({ add, work }) {
       const order: unknown[] = []
       for (const priority of [1, 0, 9]) await add(priority, priority ? { priority } : {})
       work(({ payload }) => order.push(payload))
       await eventually(() => expect(order).toHaveLength(3))
-      return { order, ten: await succeeds(add(10, { priority: 10 })) }
+      return { order, large: await succeeds(add(256, { priority: 256 })) }
     },
     differs: {
       order: [
         [0, 1, 9],
         [9, 1, 0],
       ],
-      ten: [true, false],
+      large: [true, false],
     },
   },
   '`jobId`': {

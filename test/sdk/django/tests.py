@@ -109,11 +109,11 @@ def test_a_task_for_a_time_in_the_past_runs_now():
 
 
 def test_using_sets_the_queue_priority_and_delay():
-    result = report.using(queue_name="default", priority=50, run_after=timezone.now() + timedelta(1)).enqueue(
+    result = report.using(queue_name="default", priority=-50, run_after=timezone.now() + timedelta(1)).enqueue(
         3
     )
     job = client.jobs.find(*result.id.split(":"))
-    assert (job.queue, job.priority, job.state) == ("default", 9, "delayed")
+    assert (job.queue, job.priority, job.state) == ("default", -50, "delayed")
     client.jobs.promote(job.queue, job.id)
     assert finish(result).result == "report for 3 days"
 

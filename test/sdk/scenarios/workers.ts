@@ -250,7 +250,9 @@ export const WORKER_SCENARIOS: Scenarios = {
   async 'runs jobs by priority, then in order'({ client, name }) {
     await client.call('queues.set', { name })
     await client.call('jobs.enqueue_many', { queue: name, payloads: ['first', 'second'] })
-    await client.enqueue(name, { payload: 'urgent', priority: 5 })
+    await client.enqueue(name, { payload: 'urgent', priority: 255 })
+    const error = await expectError(client.enqueue(name, { priority: 256 }), 'InvalidRequest')
+    expect(error.message).toContain('from -255 to 255')
     const worker = client.start('jobs.work', { queue: name })
     for (const payload of ['urgent', 'first', 'second']) {
       const handler = await worker.next('started')

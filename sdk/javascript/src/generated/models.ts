@@ -119,7 +119,7 @@ export type JobSummary = {
   "queue": string
   /** The state of the job. A job that waits for a retry is `delayed`, and one that waits for its dependencies is `blocked`. */
   "state": "waiting" | "delayed" | "blocked" | "running" | "completed" | "failed" | "cancelled"
-  /** Workers receive jobs with a higher priority first. */
+  /** Workers receive jobs with a higher priority first. Default: 0. */
   "priority": number
   /** The number of attempts at the job started so far. */
   "attempt": number
@@ -338,7 +338,7 @@ export type Job = {
   "queue": string
   /** The state of the job. A job that waits for a retry is `delayed`, and one that waits for its dependencies is `blocked`. */
   "state": "waiting" | "delayed" | "blocked" | "running" | "completed" | "failed" | "cancelled"
-  /** Workers receive jobs with a higher priority first. */
+  /** Workers receive jobs with a higher priority first. Default: 0. */
   "priority": number
   /** The number of attempts at the job started so far. */
   "attempt": number
@@ -772,7 +772,7 @@ export type NewJob = {
   "delayMs"?: number
   /** When a worker can take the job, as an RFC 3339 timestamp at most 366 days ahead. A past time means now. A job cannot also have `delayMs`. */
   "runAt"?: string
-  /** Workers receive jobs with a higher priority first. */
+  /** Workers receive jobs with a higher priority first. Default: 0. */
   "priority"?: number
   /** Each attempt fails after this many milliseconds. Default: the queue's `timeoutMs`. */
   "timeoutMs"?: number
@@ -1449,7 +1449,7 @@ export type ListedJob = {
   "queue": string
   /** The state of the job. A job that waits for a retry is `delayed`, and one that waits for its dependencies is `blocked`. */
   "state": "waiting" | "delayed" | "blocked" | "running" | "completed" | "failed" | "cancelled"
-  /** Workers receive jobs with a higher priority first. */
+  /** Workers receive jobs with a higher priority first. Default: 0. */
   "priority": number
   /** The number of attempts at the job started so far. */
   "attempt": number

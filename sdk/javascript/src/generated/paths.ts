@@ -3848,7 +3848,7 @@ export type NewJob = {
   "delay_ms"?: number
   /** When a worker can take the job, as an RFC 3339 timestamp at most 366 days ahead. A past time means now. A job cannot also have `delay_ms`. */
   "run_at"?: string
-  /** Workers receive jobs with a higher priority first. */
+  /** Workers receive jobs with a higher priority first. Default: 0. */
   "priority"?: number
   /** Each attempt fails after this many milliseconds. Default: the queue's `timeout_ms`. */
   "timeout_ms"?: number
@@ -3873,7 +3873,7 @@ export type ListedJob = {
   "queue": string
   /** The state of the job. A job that waits for a retry is `delayed`, and one that waits for its dependencies is `blocked`. */
   "state": "waiting" | "delayed" | "blocked" | "running" | "completed" | "failed" | "cancelled"
-  /** Workers receive jobs with a higher priority first. */
+  /** Workers receive jobs with a higher priority first. Default: 0. */
   "priority": number
   /** The number of attempts at the job started so far. */
   "attempt": number
@@ -4050,7 +4050,7 @@ export type Job = {
   "queue": string
   /** The state of the job. A job that waits for a retry is `delayed`, and one that waits for its dependencies is `blocked`. */
   "state": "waiting" | "delayed" | "blocked" | "running" | "completed" | "failed" | "cancelled"
-  /** Workers receive jobs with a higher priority first. */
+  /** Workers receive jobs with a higher priority first. Default: 0. */
   "priority": number
   /** The number of attempts at the job started so far. */
   "attempt": number
@@ -4107,7 +4107,7 @@ export type JobSummary = {
   "queue": string
   /** The state of the job. A job that waits for a retry is `delayed`, and one that waits for its dependencies is `blocked`. */
   "state": "waiting" | "delayed" | "blocked" | "running" | "completed" | "failed" | "cancelled"
-  /** Workers receive jobs with a higher priority first. */
+  /** Workers receive jobs with a higher priority first. Default: 0. */
   "priority": number
   /** The number of attempts at the job started so far. */
   "attempt": number

@@ -35,7 +35,7 @@ export interface JobOptions {
   readonly delayMs?: number | undefined
   /** When a worker can take the job, instead of `delayMs`. A string is an RFC 3339 timestamp. */
   readonly runAt?: Date | string | undefined
-  /** From 0 to 9. Workers receive jobs with a higher priority first. Default: 0. */
+  /** From -255 to 255. Workers receive jobs with a higher priority first. Default: 0. */
   readonly priority?: number | undefined
   /** If a job with this ID and `name` is unfinished, you get that job instead of a new one. See also `idempotencyKey`. */
   readonly deduplicationId?: Key | undefined

@@ -415,7 +415,7 @@ class AsyncJobs(FenceableService):
         """Stores a job that is due after `delay` seconds, or at `run_at`, which needs a time zone.
 
         `delay` can also be a `datetime`. A negative delay or a time in the past means now.
-        A higher `priority` (0 to 9) runs first.
+        A higher `priority` (-255 to 255) runs first.
         If an unfinished job has the same `name` and `deduplication_id`, that job is returned.
         With `debounce`, the new job replaces that job if it waits, and runs after it if it is running.
         A worker selects its handler by `name`. The fields of `retry` replace those of the queue's policy.

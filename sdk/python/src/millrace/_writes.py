@@ -46,7 +46,7 @@ _RANGES = {
     "delay_ms": _DELAY_MS,
     "delay_max_ms": _DELAY_MS,
     "timeout_ms": (1, 30 * 86_400_000),
-    "priority": (0, 9),
+    "priority": (-255, 255),
     "attempts": (1, 100),
     "stalls": (0, 100),
 }

@@ -144,7 +144,7 @@ class MillraceBackend(_BaseBackend):  # type: ignore[misc]
                 return await sync_to_async(run)(args, kwargs)
 
         function = run_async if iscoroutinefunction(task.func) else run
-        options: JobOptions = {"priority": _priority(task.priority)}
+        options: JobOptions = {"priority": task.priority}
         options |= self.options.get("tasks", {}).get(task.module_path, {})
         return Task(get_client(), function, task.module_path, [task.queue_name], options)
 
@@ -208,11 +208,6 @@ class MillraceBackend(_BaseBackend):  # type: ignore[misc]
 def _worker_tasks() -> list[Task[..., Any]]:
     backends = [each for each in _api.task_backends.all() if isinstance(each, MillraceBackend)]
     return [task for backend in backends for task in backend._worker_tasks()]
-
-
-def _priority(priority: int) -> int:
-    """Maps -100 to 100 onto 0 to 9. Django's default must be 0, or it would starve the queue's other jobs."""
-    return min(max(int(priority), 0), 9)
 
 
 class _TaskResult(_base.TaskResult):  # type: ignore[misc, name-defined]

@@ -31,7 +31,7 @@ const OPTIONS: readonly Field[] = [
   { path: 'name', label: 'Name', flag: 'name', placeholder: 'Selects the handler' },
   { path: 'delay_ms', label: 'Delay', flag: 'delay', codec: DURATION, placeholder: '0s' },
   { path: 'run_at', label: 'Run at', flag: 'run-at', placeholder: '2027-01-31T09:00:00Z' },
-  { path: 'priority', label: 'Priority (0 to 9)', flag: 'priority', codec: NUMBER, placeholder: '0' },
+  { path: 'priority', label: 'Priority (-255 to 255)', flag: 'priority', codec: NUMBER, placeholder: '0' },
   { path: 'deduplication_id', label: 'Deduplication ID', flag: 'deduplication-id' },
   { path: 'group', label: 'Group', flag: 'group' },
   { path: 'timeout_ms', label: 'Timeout per attempt', flag: 'timeout', codec: DURATION },

@@ -18,7 +18,7 @@ import {
   withOptional,
   withRequirement,
 } from '../../../endpoint/json-schemas.ts'
-import { JOB_NAME_SCHEMA, RETRY_SCHEMA, TIMEOUT_BOUNDS, YEAR_MS } from '../queue-settings.ts'
+import { JOB_NAME_SCHEMA, PRIORITY_SCHEMA, RETRY_SCHEMA, TIMEOUT_BOUNDS, YEAR_MS } from '../queue-settings.ts'
 import { JOB_ACTIONS, JOB_STATES, WAITING_REASONS } from '../state/job-commands.ts'
 import { ATTEMPT_OUTCOMES } from '../state/job-values.ts'
 import { TEXTS_MAX } from '../state/text-table.ts'
@@ -91,11 +91,7 @@ export const NEW_JOB_SCHEMA = exactObject('NewJob', {
       ),
       TIMESTAMP_REQUIREMENT,
     ),
-    priority: integer('Workers receive jobs with a higher priority first.', {
-      minimum: 0,
-      maximum: 9,
-      default: 0,
-    }),
+    priority: { ...PRIORITY_SCHEMA, default: 0 },
     deduplication_id: string(
       "If a job with the same `name` and this deduplication ID is unfinished, that job is returned and no job is added. That also applies within the queue's `deduplication_window_ms`, except to a cancelled job. To repeat a request safely, use an `Idempotency-Key` instead.",
       { minLength: 1, maxLength: 200 },
@@ -149,7 +145,7 @@ const JOB_FIELDS = {
     JOB_STATES,
     'The state of the job. A job that waits for a retry is `delayed`, and one that waits for its dependencies is `blocked`.',
   ),
-  priority: integer('Workers receive jobs with a higher priority first.', { minimum: 0, maximum: 9 }),
+  priority: PRIORITY_SCHEMA,
   attempt: nonNegativeInteger('The number of attempts at the job started so far.'),
   enqueued_at: string('When the job was enqueued, as an RFC 3339 timestamp.'),
   due_at: nullableString('When a delayed job becomes available to workers. Null in other states.'),

@@ -36,7 +36,7 @@ export interface NewJob extends JobHeader {
   readonly delayMs?: number | undefined
   /** When the job is due, in epoch ms. It replaces `delayMs`. */
   readonly runAtMs?: number | undefined
-  /** From 0 (the default) to 9. Workers receive higher priorities first. */
+  /** From -255 to 255. Workers receive higher priorities first. Default: 0. */
   readonly priority?: number | undefined
   /** Set by the scheduler. See `newRunKey`. */
   readonly runKey?: string

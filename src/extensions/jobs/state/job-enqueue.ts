@@ -1,6 +1,6 @@
 import { sumBy } from '../../../base/collections.ts'
 import { replyWith, type ServiceContext } from '../../../state-machine/service/service-machine.ts'
-import { YEAR_MS } from '../queue-settings.ts'
+import { priorityError, YEAR_MS } from '../queue-settings.ts'
 import { hashOfRunKey } from '../run-messages.ts'
 import { holdsDeduplicationId } from './deduplication.ts'
 import { DEPENDENCY_BYTES } from './dependencies/dependency-index.ts'
@@ -85,6 +85,8 @@ class EnqueueBatch {
 
   /** Stages the next job of the request, or returns why the whole request is rejected. */
   add(newJob: NewJob): JobReply | null {
+    const error = priorityError(newJob, this.#context.featureLevel)
+    if (error !== null) return jobRejection('bad-request', error)
     const { changes, ids } = this
     const { queue } = changes
     const { deduplicationId: id, debounces = false } = newJob

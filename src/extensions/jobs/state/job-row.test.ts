@@ -36,6 +36,12 @@ it('decodes jobs of every stage with fields near their maximum', () => {
   expect(jobs.map((_, index) => decodeJob(rows, index * ROW_BYTES))).toEqual(jobs)
 })
 
+it('decodes every priority, with the name that shares its bytes', () => {
+  const jobs = Array.from({ length: 511 }, (_, index) => ({ ...JOB, priority: index - 255 }))
+  const rows = rowsOf(encodeJobs(jobs))
+  expect(jobs.map((_, index) => decodeJob(rows, index * ROW_BYTES))).toEqual(jobs)
+})
+
 it.each([
   [0, '65536-0'],
   [36 ** 4 - 1, '65536-zzzz'],

@@ -130,12 +130,15 @@ const AT = {
   retryId: 71,
 } as const
 export const ROW_BYTES = 73
-/** The parts of the `priority` byte. */
+/** The parts of the `priority` byte. A priority has 9 bits, in two's complement, and these are the lower 4. */
 const PRIORITY = 0x0f
 const SUPERSEDED = 0x10
 const SCHEDULED = 0x20
 const ISOLATED = 0x40
 const RESULT_DROPPED = 0x80
+/** The lower bits of the `nameId` field. The others are the upper 5 bits of the priority. */
+const NAME_ID_BITS = 11
+const NAME_ID = 2 ** NAME_ID_BITS - 1
 /** The parts of the `retryId` field. */
 const RETRY_ID = 0x3fff
 const AT_MOST_ONCE = 0x4000
@@ -153,8 +156,9 @@ export function decodeJob(rows: DataView, at: number): Job {
     number: read48(rows, at + AT.number),
     tag: read24(rows, at + AT.tag),
     stage: STAGES[rows.getUint8(at + AT.stage)]!,
-    priority: rows.getUint8(at + AT.priority) & PRIORITY,
-    nameId: rows.getUint16(at + AT.nameId),
+    priority:
+      ((rows.getInt16(at + AT.nameId) >> NAME_ID_BITS) << 4) | (rows.getUint8(at + AT.priority) & PRIORITY),
+    nameId: rows.getUint16(at + AT.nameId) & NAME_ID,
     retryId: rows.getUint16(at + AT.retryId) & RETRY_ID,
     isAtMostOnce: (rows.getUint16(at + AT.retryId) & AT_MOST_ONCE) !== 0,
     isReceived: rows.getUint16(at + AT.retryId) >= RECEIVED,
@@ -192,8 +196,8 @@ export function encodeJobs(jobs: readonly Job[]): Buffer {
       (job.isScheduled ? SCHEDULED : 0) |
       (job.isIsolated ? ISOLATED : 0) |
       (job.isResultDropped ? RESULT_DROPPED : 0)
-    rows.setUint8(at + AT.priority, job.priority | flags)
-    rows.setUint16(at + AT.nameId, job.nameId)
+    rows.setUint8(at + AT.priority, (job.priority & PRIORITY) | flags)
+    rows.setUint16(at + AT.nameId, ((job.priority >> 4) << NAME_ID_BITS) | job.nameId)
     const attemptFlags = (job.isAtMostOnce ? AT_MOST_ONCE : 0) | (job.isReceived ? RECEIVED : 0)
     rows.setUint16(at + AT.retryId, job.retryId | attemptFlags)
     rows.setUint8(at + AT.attempt, job.attempt)
@@ -217,7 +221,7 @@ export function encodeJobs(jobs: readonly Job[]): Buffer {
 export const ROW_FIELDS = {
   number: (rows: DataView, at: number) => read48(rows, at + AT.number),
   stage: (rows: DataView, at: number) => STAGES[rows.getUint8(at + AT.stage)]!,
-  nameId: (rows: DataView, at: number) => rows.getUint16(at + AT.nameId),
+  nameId: (rows: DataView, at: number) => rows.getUint16(at + AT.nameId) & NAME_ID,
   sequence: (rows: DataView, at: number) => rows.getUint8(at + AT.sequence),
   enqueuedMs: (rows: DataView, at: number) => read48(rows, at + AT.enqueuedMs),
   /** Undefined if the payload was removed. */

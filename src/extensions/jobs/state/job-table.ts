@@ -1,4 +1,5 @@
 import { addTo, getOrCreate, isSameList, sumBy } from '../../../base/collections.ts'
+import { PRIORITY_MAX } from '../queue-settings.ts'
 import { AttemptIndex, VALUE_MEMORY_BYTES } from './attempt-index.ts'
 import { DEPENDENCY_BYTES, DependencyIndex } from './dependencies/dependency-index.ts'
 import { JOB_STATES, type JobScan, type JobState } from './job-commands.ts'
@@ -23,7 +24,7 @@ import {
 } from './job-row.ts'
 import { jobNumberOfKey, recordKey, slotOfKey } from './job-values.ts'
 import { GROUP_BYTES, type Group, JobGroups } from './limits/job-groups.ts'
-import { allocateRows, read48, write48 } from './row-fields.ts'
+import { allocateRows, read48, write24, write40, write48 } from './row-fields.ts'
 import { SortedRows } from './sorted-rows.ts'
 import { type TextEntry, TextTable } from './text-table.ts'
 
@@ -35,7 +36,6 @@ export const HASH_BYTES = 13
 export const FIRST_RECORD_BYTES = 450
 /** The memory of one entry in a map of counts. */
 const COUNT_BYTES = 40
-const PRIORITY_MAX = 9
 /** The maximum number of rows that one step of a scan visits, which takes a few milliseconds. */
 const SCAN_ROWS_MAX = 100_000
 
@@ -43,9 +43,11 @@ const SCAN_ROWS_MAX = 100_000
 /** Layout: job number (6 bytes). */
 const NUMBER_KEY = allocateRows(6)
 const NUMBER_END_KEY = allocateRows(NUMBER_KEY.byteLength)
-/** Layout: stage (1 byte), time or group (6), lane and priority of a waiting job (2), job number (6). */
+/**
+ * Layout: stage (1 byte), time (6), zeros (2), job number (6). Between the stage and the number, a waiting job has its
+ * group (5 bytes), its lane (12 bits), and the distance of its priority from the highest (12 bits).
+ */
 const ORDER_KEY = allocateRows(15)
-const NUMBER_COUNT = 2 ** 48
 const STAGE_END_KEY = allocateRows(ORDER_KEY.byteLength)
 /** Layout: first word of the deduplication hash (4 bytes), name (2), job number (6). */
 const HASH_KEY = allocateRows(12)
@@ -59,6 +61,9 @@ interface JobName extends TextEntry {
   /** The values of `NAME_COUNTERS` since this broker became the leader. */
   readonly totals: Record<'completed' | 'failed' | 'retried' | 'runSeconds', number>
 }
+
+/** The fields by which the waiting jobs of a group sort. */
+type Place = Pick<Job, 'priority' | 'number'>
 
 /** The waiting jobs of one lane. */
 interface Lane {
@@ -213,37 +218,32 @@ export class JobTable {
     countMax: number,
     accepts: (job: Job) => boolean,
   ): Job[] {
-    const from = last === undefined ? 0 : placeOf(last) + 1
-    const heads = lanes.map((lane) => this.#firstPlace(group.id, lane, from))
-    if (last === undefined && heads.includes(Number.POSITIVE_INFINITY)) {
-      const empty = new Set(lanes.filter((_, index) => heads[index] === Number.POSITIVE_INFINITY))
+    const heads = lanes.map((lane) => this.#placeAfter(group.id, lane, last))
+    if (last === undefined && heads.includes(undefined)) {
+      const empty = new Set(lanes.filter((_, index) => heads[index] === undefined))
       group.lanes = group.lanes.filter((lane) => !empty.has(lane))
     }
     const jobs: Job[] = []
     while (jobs.length < countMax) {
       let best = 0
-      for (let index = 1; index < heads.length; index++) if (heads[index]! < heads[best]!) best = index
-      const place = heads[best]!
-      if (place === Number.POSITIVE_INFINITY) break
-      const job = this.get(place % NUMBER_COUNT)!
+      for (let index = 1; index < heads.length; index++) if (precedes(heads[index], heads[best])) best = index
+      const place = heads[best]
+      if (place === undefined) break
+      const job = this.get(place.number)!
       if (!accepts(job)) break
-      if (jobs.push(job) < countMax) heads[best] = this.#firstPlace(group.id, lanes[best]!, place + 1)
+      if (jobs.push(job) < countMax) heads[best] = this.#placeAfter(group.id, lanes[best]!, place)
     }
     return jobs
   }
 
-  /** Returns the lowest `placeOf` among a group's jobs in a lane that is at least `from`, or else infinity. */
-  #firstPlace(group: number, lane: number, from: number): number {
-    const [place = Number.POSITIVE_INFINITY] = this.#order.range(
-      waitingKey(group, lane, from),
-      7,
-      1,
-      (keys, at) => {
-        const bits = keys.getUint16(at + 7)
-        return bits >> 4 === lane ? (bits & 15) * NUMBER_COUNT + read48(keys, at + 9) : undefined
-      },
-    )
-    return place
+  /** Returns the place of a group's next job in a lane, or without `last` that of its first. */
+  #placeAfter(group: number, lane: number, last: Place | undefined): Place | undefined {
+    const from = waitingKey(group, lane, last?.priority ?? PRIORITY_MAX, (last?.number ?? 0) + 1)
+    return this.#order.range(from, 7, 1, (keys, at) =>
+      keys.getUint16(at + 6) >> 4 === lane
+        ? { priority: PRIORITY_MAX - (keys.getUint16(at + 7) & 0xfff), number: read48(keys, at + 9) }
+        : undefined,
+    )[0]
   }
 
   /** Returns the last record's key for up to `countMax` jobs of a finished stage, the last to end first. */
@@ -333,7 +333,7 @@ export class JobTable {
   /** A group's lanes are not charged, so their number must stay proportional to that of its waiting jobs. */
   #pruneLanes(group: Group | undefined): void {
     if (group === undefined || group.lanes.length <= 2 * group.waitingCount) return
-    group.lanes = group.lanes.filter((lane) => Number.isFinite(this.#firstPlace(group.id, lane, 0)))
+    group.lanes = group.lanes.filter((lane) => this.#placeAfter(group.id, lane, undefined) !== undefined)
   }
 
   #tally(job: Job, sign: 1 | -1): void {
@@ -377,24 +377,26 @@ function numberKey(number: number, key = NUMBER_KEY): DataView {
 
 function orderKeyOf(job: Job): DataView {
   const { stage, number } = job
-  if (stage === 'waiting') return waitingKey(job.group, laneOf(job), placeOf(job))
+  if (stage === 'waiting') return waitingKey(job.group, laneOf(job), job.priority, number)
   return orderKey(stage, stage === 'tombstone' ? job.enqueuedMs : isRunning(job) ? 0 : job.atMs, number)
 }
 
-/** Returns a number by which the waiting jobs of a group sort in the order of their starts. */
-function placeOf({ priority, number }: Job): number {
-  return (PRIORITY_MAX - priority) * NUMBER_COUNT + number
+/** Returns whether `a` starts before `b`. A lane without a job comes last. */
+function precedes(a: Place | undefined, b: Place | undefined): boolean {
+  return a !== undefined && (b === undefined || (b.priority - a.priority || a.number - b.number) < 0)
 }
 
-function waitingKey(group: number, lane: number, place: number): DataView {
-  const level = Math.floor(place / NUMBER_COUNT)
-  return orderKey('waiting', group, place - level * NUMBER_COUNT, (lane << 4) | level)
+function waitingKey(group: number, lane: number, priority: number, number: number): DataView {
+  const key = orderKey('waiting', 0, number)
+  write40(key, 1, group)
+  write24(key, 6, (lane << 12) | (PRIORITY_MAX - priority))
+  return key
 }
 
-function orderKey(stage: Stage, rank: number, number: number, laneAndPriority = 0): DataView {
+function orderKey(stage: Stage, rank: number, number: number): DataView {
   ORDER_KEY.setUint8(0, stageIndex(stage))
   write48(ORDER_KEY, 1, rank)
-  ORDER_KEY.setUint16(7, laneAndPriority)
+  ORDER_KEY.setUint16(7, 0)
   write48(ORDER_KEY, 9, number)
   return ORDER_KEY
 }

@@ -202,6 +202,26 @@ describe('a queue', () => {
     expect(take().map(({ payload }) => decodeValue(payload.text)[1])).toEqual(['1', '3', '0', '2', '"v"'])
   })
 
+  it('orders the whole range of priorities across names', () => {
+    const priorities = [0, -255, 16, 255, -1, 9, 10, -16]
+    enqueue(
+      ...priorities.map((priority, index) => ({ priority, name: `n${index % 3}`, payload: `${priority}` })),
+    )
+    expect(take().map(({ payload }) => Number(decodeValue(payload.text)[1]))).toEqual(
+      priorities.toSorted((a, b) => b - a),
+    )
+  })
+
+  it.each([-1, 10])(
+    'rejects the priority %i while a broker of the previous release may have to read it',
+    (priority) => {
+      fixture.context = { featureLevel: 1 }
+      const rejection = { detail: expect.stringContaining('from 0 to 9 until the upgrade is finalized') }
+      expect(fixture.execute(enqueueCommand({ priority }))).toMatchObject(rejection)
+      expect(fixture.put('a', { target: { queue: 'w', priority } })).toMatchObject(rejection)
+    },
+  )
+
   it('leases a job to an idle worker in the decision that enqueues it', () => {
     fixture.submit(takeCommand({ waitMs: 1_000 }))
     const steps = stepsOf(fixture.jobs.machine, enqueueCommand({}), fakeServiceContext(NOON))

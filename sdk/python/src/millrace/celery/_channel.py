@@ -24,7 +24,7 @@ from .._request import Policy
 from ..errors import InvalidRequestError, PermissionDeniedError, UnavailableError
 from . import _requests  # noqa: F401
 from ._broker import TOPICS, Broker, Requests, logger
-from ._messages import job_of
+from ._messages import job_of, priority_of
 from ._sources import Jobs, Source, Subscription
 
 _TRANSIENT = 1
@@ -109,7 +109,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
                 f"no declared queue receives routing key {routing_key!r} of exchange {exchange!r}: "
                 "add the queue to task_queues, or pass it in `declare`"
             )
-        job = job_of(message, self._get_message_priority(message, self.connection.reverses_priorities))
+        job = job_of(message, priority_of(message, self.connection.reverses_priorities))
         for queue in queues:
             self._broker.enqueue(self._broker.job_queue(queue), job, requests)
 

@@ -12,6 +12,7 @@ from kombu import compression
 from kombu.utils import json as kombu_json
 
 from .._codec import PAYLOAD_BYTES_MAX, JsonObject, present
+from .._writes import integer
 from ..errors import PayloadTooLargeError
 
 # The most that the broker allows. A task that only waited in a killed worker must not fail for that.
@@ -35,6 +36,14 @@ def job_of(message: JsonObject, priority: int) -> JsonObject:
     if "task" in headers and headers.get("eta"):
         job["run_at"] = datetime.fromtimestamp(max(_eta_of(headers), 0), timezone.utc).isoformat()
     return job
+
+
+def priority_of(message: JsonObject, is_reversed: bool) -> int:
+    """Returns a job's priority for one of AMQP. Kombu's own conversion clamps it to Redis's range, 0 to 9."""
+    given = message["properties"].get("priority") or 0
+    priority = integer("priority", int(given) if str(given).isdecimal() else given, 0, 255)
+    # Stored jobs and schedules have 9 for the highest reversed priority.
+    return 9 - priority if is_reversed else priority
 
 
 def has_eta(payload: Any) -> bool:

@@ -3,6 +3,7 @@ import { validateVersionCondition } from '../../../../endpoint/version-condition
 import { isSameOwner } from '../../../../model/security/owner.ts'
 import { replyWith, type ServiceContext } from '../../../../state-machine/service/service-machine.ts'
 import { calendarMsOf } from '../../../../state-machine/state-machine.ts'
+import { priorityError } from '../../../jobs/queue-settings.ts'
 import { isSameTiming, type NamedSchedule } from '../../definition.ts'
 import { blockingDependent } from '../../permissions.ts'
 import {
@@ -106,6 +107,8 @@ export class ScheduleEditor {
       const error =
         condition === undefined ? null : validateVersionCondition(condition, existing?.version ?? null)
       if (error !== null) return replyWith(requestId, { kind: 'version-conflict', error })
+      const tooWide = priorityError(named.definition.target, context.featureLevel)
+      if (tooWide !== null) return reject(requestId, 'bad-request', `schedule ${named.id}: ${tooWide}`)
       // The route has authorized the owner. If this broker's ACLs lag behind, the schedule starts paused.
       const targetError =
         scheduleDenialReason(named, context.denialOf) === null ? checkTargetTopic(named, context) : null

@@ -32,7 +32,7 @@ public final class NewJob extends Fields<NewJob> {
     return with("run_at", time);
   }
 
-  /** Sets the priority, from 0 to 9. Workers take higher priorities first. Default: 0. */
+  /** Sets the priority, from -255 to 255. Workers take higher priorities first. Default: 0. */
   public NewJob priority(int priority) {
     return with("priority", priority);
   }

@@ -77,7 +77,7 @@ public final class ScheduleDefinition extends Fields<ScheduleDefinition> {
     return withNested("target", "name", name);
   }
 
-  /** Sets the priority of each run's job, from 0 to 9. Default: 0. */
+  /** Sets the priority of each run's job, from -255 to 255. Default: 0. */
   public ScheduleDefinition priority(int priority) {
     return withNested("target", "priority", priority);
   }
