@@ -18,6 +18,7 @@ import { SECURITY_SCENARIOS } from './scenarios/security.ts'
 import { SERVICE_SCENARIOS } from './scenarios/services.ts'
 import { TEMPORARY_FAULT_SCENARIOS } from './scenarios/temporary-faults.ts'
 import { TRANSPORT_SCENARIOS } from './scenarios/transport.ts'
+import { VALUE_SCENARIOS } from './scenarios/values.ts'
 import { WEBHOOK_EVENT_SCENARIOS } from './scenarios/webhook-events.ts'
 import { WORKER_SCENARIOS } from './scenarios/workers.ts'
 
@@ -106,6 +107,7 @@ function describeGroups(
     }
 
   describe('services', { tags: 'gate' }, define(SERVICE_SCENARIOS))
+  describe('values', define(VALUE_SCENARIOS))
   describe('middleware', define(MIDDLEWARE_SCENARIOS))
   // The variants of an SDK share one transport.
   describe('routing', define(ROUTING_SCENARIOS, { tested: variants.slice(0, 1) }))

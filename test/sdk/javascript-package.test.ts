@@ -201,7 +201,7 @@ it('has complete types for ES modules and CommonJS', async () => {
       payload satisfies { at: string; lines: { at?: string }[]; span: [string, 1]; json: Json }
       // @ts-expect-error: JSON has no methods
       payload.total()
-      // @ts-expect-error: a Set becomes an empty object
+      // @ts-expect-error: a Set never arrives
       payload.tags.size
       return new Date()
     }, { around: logJob, onOutcome: ({ payload }) => payload.at satisfies string })

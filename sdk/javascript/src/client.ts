@@ -4,6 +4,7 @@ import { authorizationHeader, type HttpCredentials } from './credentials.ts'
 import type { Paths, Problem } from './generated/paths.ts'
 import type { HttpClient } from './http-client.ts'
 import { HttpProblemError } from './http-problem-error.ts'
+import { parseJson, stringifyJson } from './json.ts'
 
 export type * as Http from './generated/paths.ts'
 export type * from './generated/paths.ts'
@@ -20,7 +21,11 @@ export function createClient(
   baseUrl = 'http://127.0.0.1:9644',
   { login, ...options }: Omit<ClientOptions, 'baseUrl'> & { readonly login?: HttpCredentials } = {},
 ): HttpClient {
-  const client = createFetchClient<Paths>({ ...options, baseUrl })
+  const client = createFetchClient<Paths>({
+    bodySerializer: (body) => stringifyJson(body, 'body'),
+    ...options,
+    baseUrl,
+  })
   if (login !== undefined)
     client.use({
       async onRequest({ request }) {
@@ -38,7 +43,17 @@ export function createClient(
       if (!response.ok) throw new HttpProblemError(await readProblem(response), response)
     },
   })
-  return client as unknown as HttpClient
+  const exact = (['GET', 'PUT', 'PATCH', 'POST', 'DELETE'] as const).map((method) => [
+    method,
+    // openapi-fetch has no option for another JSON parser.
+    async (path: string, init: { readonly parseAs?: string } = {}) => {
+      const isJson = (init.parseAs ?? 'json') === 'json'
+      const send = client[method] as (path: string, init: object) => Promise<{ data?: string }>
+      const result = await send(path, isJson ? { ...init, parseAs: 'text' } : init)
+      return isJson ? { ...result, data: result.data ? parseJson(result.data) : undefined } : result
+    },
+  ])
+  return { ...client, ...Object.fromEntries(exact) }
 }
 
 /**

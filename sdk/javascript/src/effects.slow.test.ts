@@ -34,7 +34,10 @@ const WRONG_ARGUMENTS: Record<string, unknown[][]> = {
     ['', 1],
     [undefined, 1],
     [LONG, 1],
-    ...withEach(['a'], [1n, () => {}, LONG.repeat(1000), JSON.parse('['.repeat(129) + ']'.repeat(129))]),
+    ...withEach(
+      ['a'],
+      [new Map(), () => {}, LONG.repeat(1000), JSON.parse('['.repeat(129) + ']'.repeat(129))],
+    ),
     ...withEach(
       ['a', 1],
       [
@@ -83,7 +86,7 @@ const WRONG_ARGUMENTS: Record<string, unknown[][]> = {
   'records.publish': [
     ['a b', 1],
     ['a'],
-    ['a', 1n],
+    ['a', new Map()],
     ...withEach(['a', 1], [{ key: {} }, { headers: [] }, { headers: { a: true } }]),
   ],
   'webhooks.send': [{ tenant: 0.5 }, { type: '' }, { id: 'a.b' }, { id: '' }, { topic: 'a b' }].map(

@@ -7,7 +7,7 @@ type JsonValue =
   | { readonly [name: string]: JsonValue | undefined }
 /** The values that JSON omits from an object, although its type has them. */
 type Omitted = symbol | ((...parameters: never) => unknown)
-/** Built-in classes whose properties JSON does not keep. */
+/** Built-in classes that the client rejects, because JSON would lose their content. */
 type Opaque =
   | ReadonlyMap<unknown, unknown>
   | ReadonlySet<unknown>
@@ -16,9 +16,9 @@ type Opaque =
   | ArrayBufferView
 
 /**
- * The type that a value has after `JSON.stringify` and `JSON.parse`, as a job's payload or result does. A `Date`
- * becomes a string, a `Map` or `Set` an empty object, and methods are lost. `undefined` becomes `null`, except in a
- * property, which is then missing. Getters and the properties of an `Error` are lost too, but no type can show that.
+ * The type with which a value arrives as a job's payload or result. A `Date` becomes a string, a small `bigint` a
+ * number, and methods are lost. `undefined` becomes `null`, except in a property, which is then missing. Getters are
+ * lost too, but no type can show that.
  */
 export type AsJson<Value> = Value extends JsonValue
   ? Value
@@ -29,7 +29,9 @@ export type AsJson<Value> = Value extends JsonValue
       ? null
       : Value extends object
         ? ObjectAsJson<Value>
-        : Exclude<Value, bigint>
+        : Value extends bigint
+          ? number | bigint
+          : Value
 
 /** Unlike a mapped tuple, an array type is expanded only on use. Recursive types, such as that of any JSON value, need that. */
 type ObjectAsJson<Value> = Value extends readonly [unknown, ...unknown[]]
@@ -37,7 +39,7 @@ type ObjectAsJson<Value> = Value extends readonly [unknown, ...unknown[]]
   : Value extends readonly (infer Item)[]
     ? AsJson<Item>[]
     : Value extends Opaque
-      ? Record<never, never>
+      ? never
       : { [Key in keyof Value as KeptKey<Key, Value[Key]>]: PropertyAsJson<Value[Key]> }
 
 type KeptKey<Key, Value> = Value extends Omitted ? never : Exclude<Key, symbol>

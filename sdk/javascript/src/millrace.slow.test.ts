@@ -115,7 +115,7 @@ describe('batching', () => {
     const { queues, jobs, name } = connect()
     await queues.set(name)
     const outcomes = await outcomesOf([
-      jobs.enqueue(name, 1n),
+      jobs.enqueue(name, new Map()),
       jobs.enqueue(name, 1, { priority: -256 }),
       jobs.enqueue(name, '€'.repeat(90_000)),
       ...range(6).map(() => jobs.enqueue(name, '€'.repeat(80_000))),
@@ -241,7 +241,7 @@ describe('jobs', () => {
   })
 
   it.each([
-    ['BigInt', 1n],
+    ['result.ids is an instance of Set', { ids: new Set() }],
     ['nested 200 levels', JSON.parse('['.repeat(200) + ']'.repeat(200))],
     ['Invalid array length', { toJSON: () => Array(-1) }],
   ])('completes a job once if its result cannot be stored: %s', async (error, result) => {

@@ -108,6 +108,7 @@ final class Driver {
       case "stop" -> run(task(number("target")).join()::stop);
       case "finish" -> FINISHES.get(number("work")).complete(request);
       case "serve" -> serve();
+      case "relay" -> run(() -> relay(queue, text("job")));
       case "limits.set" -> run(() -> client.limits().set(name, limitDefinition()));
       case "limits.partition_by" ->
           run(
@@ -326,6 +327,21 @@ final class Driver {
             rate ->
                 LimitDefinition.of(rate.get("limit").asLong(), Duration.ofSeconds(1))
                     .with("window", rate.get("window").asText()));
+  }
+
+  private void relay(String queue, String id) {
+    Jobs jobs = client.jobs();
+    Object payload = jobs.get(queue, id).payload().as(Object.class);
+    client.schedules().set(queue, ScheduleDefinition.of("@yearly").queue(queue).payload(payload));
+    jobs.delete(queue, id);
+    jobs.enqueue(queue, client.schedules().get(queue).target().payload().as(Object.class));
+    var listed = jobs.list(queue, JobFilter.all()).toList().get(0);
+    var job = jobs.enqueue(queue, listed.payload().as(Object.class));
+    var worker = jobs.worker(queue, Object.class, RunningJob::payload).start();
+    Object result = jobs.waitFor(queue, job.id(), Duration.ofHours(1)).result().as(Object.class);
+    worker.stop();
+    client.records().publish(queue, result);
+    client.webhooks().send(WebhookEvent.of(queue, "relayed", result).topic(queue));
   }
 
   private ScheduleDefinition schedule() {

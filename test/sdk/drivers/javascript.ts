@@ -80,7 +80,7 @@ async function runWork(id: number, details: object, signal: AbortSignal, hangs =
   if (finish.throw === 'retryable') throw new Error('boom', { cause: new Error('root cause') })
   if (finish.throw) throw new NonRetryableError('boom')
   if (finish.snooze_ms !== undefined) throw new SnoozeError(finish.snooze_ms)
-  return finish.unserializable ? 1n : finish.result
+  return finish.unserializable ? new Map() : finish.result
 }
 
 async function runJob({ id, progress, log, hangs }: Request, job: RunningJob, signal: AbortSignal) {
@@ -134,6 +134,20 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
       .listen(0, '127.0.0.1')
     await once(server, 'listening')
     return server.address()
+  },
+
+  async relay({ jobs, schedules, records, webhooks }, { queue, job }) {
+    const { payload } = await jobs.get(queue, job)
+    await schedules.set(queue, { pattern: '@yearly', target: { queue, payload } })
+    await jobs.delete(queue, job)
+    await jobs.enqueue(queue, (await schedules.get(queue)).target.payload)
+    const [listed] = await all(jobs.list(queue))
+    const { id } = await jobs.enqueue(queue, listed!.payload)
+    const worker = jobs.worker(queue, (running) => running.payload)
+    const { result } = await jobs.waitFor(queue, id)
+    await worker.stop()
+    await records.publish(queue, result)
+    await webhooks.send({ topic: queue, tenant: queue, type: 'relayed', payload: result })
   },
 
   'limits.set': ({ limits }, { name, limit, window_ms, match }) =>

@@ -229,6 +229,27 @@ def sdk_arguments(op: str, fields: Json) -> Json:
     return arguments
 
 
+async def relay(client: Any, queue: str, id: str) -> None:
+    target = {"queue": queue, "payload": (await call(client.jobs.get, queue=queue, id=id)).payload}
+    await call(client.schedules.set, name=queue, pattern="@yearly", target=target)
+    await call(client.jobs.delete, queue=queue, id=id)
+    schedule = await call(client.schedules.get, name=queue)
+    await call(client.jobs.enqueue, queue=queue, payload=schedule.settings["target"]["payload"])
+    [listed] = await call(client.jobs.list, queue=queue)
+    job = await call(client.jobs.enqueue, queue=queue, payload=listed.payload)
+
+    async def echo(running: LeasedJob) -> object:
+        return running.payload
+
+    worker = client.jobs.worker(queue, (lambda running: running.payload) if IS_SYNC else echo)
+    running = asyncio.create_task(call(worker.run))
+    result = (await call(client.jobs.wait_for, queue=queue, id=job.id)).result
+    worker.stop()
+    await running
+    await call(client.records.publish, topic=queue, value=result)
+    await call(client.webhooks.send, topic=queue, tenant=queue, type="relayed", payload=result)
+
+
 async def execute(id: int, op: str, client: Any, arguments: Json) -> object:
     options = {name: arguments.pop(name) for name in arguments.keys() & {"progress", "log", "hangs"}}
     work = partial(sync_work if IS_SYNC else async_work, id, options)
@@ -257,6 +278,8 @@ async def execute(id: int, op: str, client: Any, arguments: Json) -> object:
         case "finish":
             if not (finish := finishes[arguments["work"]]).done():
                 finish.set_result(arguments)
+        case "relay":
+            await relay(client, **arguments)
         case "serve":
             return serve(id, client, **arguments)
         case _:

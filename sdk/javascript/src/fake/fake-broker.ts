@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { MillraceError } from '../errors.ts'
 import type { NewJob, Operations, QueueSettings, Retry } from '../generated/models.ts'
 import type { Check, Content, Increment, JobBatch, NewHeader } from '../generated/paths.ts'
+import { parseJson } from '../json.ts'
 import { type CounterValue, counterValue } from '../services/counters.ts'
 import { onAbort } from '../time.ts'
 import { errorOf, parseObject } from '../transport/encoding.ts'
@@ -28,6 +29,7 @@ export interface Recorded {
   readonly increments: { namespace: string; name: string; by: CounterValue }[]
 }
 
+type PublishedRecord = { key: Content; value: Content; headers: NewHeader[] }
 type Settings = Record<string, unknown>
 
 const DENIED_SECONDS = 60
@@ -53,29 +55,29 @@ export class FakeBroker {
     signal,
   }: LocalRequest): Promise<object> {
     const operation = name as keyof Operations
-    const body: unknown = JSON.parse(json ?? '{}')
+    const body = parseJson(json ?? '{}')
     validateRequest(operation, { path, query, body })
     if (operation === 'post /v1/queues/{queue}/take')
       return signal ? new Promise((_, reject) => onAbort([signal], reject)) : { jobs: [] }
     if (idempotencyKey === undefined) return this.#apply(operation, path, body)
     const key = `${path['topic']} ${idempotencyKey}`
     const first = this.#byKey.get(key) ?? {
-      body: comparable(json!),
+      body: comparable(parseJson(json!)),
       response: this.#apply(operation, path, body),
     }
     this.#byKey.set(key, first)
-    if (isDeepStrictEqual(first.body, comparable(json!))) return first.response
+    if (isDeepStrictEqual(first.body, comparable(parseJson(json!)))) return first.response
     const detail = 'the idempotency key was already used for a different request'
     throw errorOf({ type: 'idempotency-key-reused', title: detail, status: 422, detail })
   }
 
   /** Applies the row of an outbox, as if its transaction had committed. */
   applyRow([kind, target, json]: readonly (string | null)[]): void {
-    const body = JSON.parse(json!)
+    const body = parseJson<Increment & PublishedRecord & Recorded['events'][number]>(json!)
     if (kind === 'job') this.#enqueue(target!, [body])
     else if (kind === 'counter') this.#increment(target!, body)
     else if (kind === 'record') this.#publish(target!, body)
-    else this.recorded.events.push({ topic: target, ...body })
+    else this.recorded.events.push({ ...body, topic: target! })
   }
 
   #apply(operation: keyof Operations, path: Record<string, string>, body: unknown): object {
@@ -153,13 +155,13 @@ export class FakeBroker {
   }
 
   /** Returns the record's offset. */
-  #publish(topic: string, record: { key: Content; value: Content; headers: NewHeader[] }): number {
+  #publish(topic: string, record: PublishedRecord): number {
     const { events, records } = this.recorded
     const headers = Object.fromEntries(record.headers.map(({ key, value }) => [key, decode(value)]))
     const { 'webhook-id': id, tenant, 'event-type': type } = headers as Record<string, string>
     const value = decode(record.value)
     if (id && tenant && type && typeof value === 'string')
-      return events.push({ id, topic, tenant, type, payload: JSON.parse(value) }) - 1
+      return events.push({ id, topic, tenant, type, payload: parseJson(value) }) - 1
     return records.push({ topic, key: decode(record.key), value, headers }) - 1
   }
 
@@ -218,10 +220,12 @@ function decode(content: Content = null): unknown {
   return content.base64 === undefined ? content.json : Buffer.from(content.base64, 'base64')
 }
 
-/** Parses a request without what may differ in a retry: its trace context, and the order of an event's fields. */
-function comparable(json: string): unknown {
-  return JSON.parse(json, (name, value) => {
-    if (/^trace(parent|state)$/.test(typeof value?.key === 'string' ? value.key : name)) return undefined
-    return (name === 'value' && parseObject(value)) || value
-  })
+/** Returns a request without what may differ in a retry: its trace context, and the order of an event's fields. */
+function comparable(value: unknown, name = ''): unknown {
+  if (name === 'value' && typeof value === 'string') return parseObject(value) ?? value
+  if (typeof value !== 'object' || value === null || name === 'payload') return value
+  const fields = Object.entries(value).filter(
+    ([name, field]) => !/^trace(parent|state)$/.test(typeof field?.key === 'string' ? field.key : name),
+  )
+  return Object.fromEntries(fields.map(([name, field]) => [name, comparable(field, name)]))
 }

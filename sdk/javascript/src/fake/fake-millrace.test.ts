@@ -109,7 +109,7 @@ it.each(['direct', 'outbox'])(
 
 it('throws if a dropped result is read', async () => {
   const fake = new FakeMillrace()
-  fake.jobs.worker('a', { parent: () => 1n, child: (job) => job.dependencyResults() })
+  fake.jobs.worker('a', { parent: () => new Map(), child: (job) => job.dependencyResults() })
   const { id } = await fake.jobs.enqueue('a', 1, { name: 'parent' })
   await fake.jobs.enqueue('a', 2, { name: 'child', dependsOn: [id] })
   await expect(fake.runJobs()).rejects.toThrow(ResultDroppedError)

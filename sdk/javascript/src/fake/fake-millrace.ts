@@ -1,5 +1,6 @@
 import { MillraceError, NonRetryableError, SnoozeError } from '../errors.ts'
 import type { Retry } from '../generated/models.ts'
+import { parseJson } from '../json.ts'
 import { Millrace } from '../millrace.ts'
 import { completionOf } from '../services/job-attempt.ts'
 import { combineHandlers, type JobHandler } from '../services/job-handlers.ts'
@@ -114,7 +115,7 @@ async function runAttempt(
     guardResult(
       Object.assign(
         job,
-        { state: 'completed' as const, result: JSON.parse(result) },
+        { state: 'completed' as const, result: parseJson(result) },
         error && { error, errorType: 'ResultDropped' },
       ),
     )

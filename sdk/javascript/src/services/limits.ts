@@ -10,6 +10,7 @@ import type {
   LimitWithCounts,
 } from '../generated/models.ts'
 import type { BatchCheckResponse } from '../generated/paths.ts'
+import { lossOf } from '../json.ts'
 import { Batcher } from '../transport/batcher.ts'
 import { toJson } from '../transport/encoding.ts'
 import { type Key, keyText, rejectUnknownOptions } from '../transport/options.ts'
@@ -229,7 +230,12 @@ export class Limits {
 }
 
 function attributesOf(descriptor: Descriptor | undefined): Record<string, string> | undefined {
-  if (typeof descriptor !== 'object' || descriptor === null || Array.isArray(descriptor))
+  if (
+    typeof descriptor !== 'object' ||
+    descriptor === null ||
+    Array.isArray(descriptor) ||
+    lossOf(descriptor)
+  )
     return descriptor as undefined
   return Object.fromEntries(Object.entries(descriptor).map(([name, value]) => [name, keyText(value)]))
 }

@@ -88,7 +88,8 @@ export function createOutbox(connection: OutboxConnection): Outbox {
     records: {
       async publish(topic, value, options = {}) {
         rejectUnknownOptions(options, ['key', 'headers', 'orderingKey'])
-        await insert('record', topic, encodeRecord(value, options), options)
+        const body = encodeRecord(value instanceof Blob ? await value.arrayBuffer() : value, options)
+        await insert('record', topic, body, options)
       },
     },
     counters: {

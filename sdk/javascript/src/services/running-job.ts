@@ -1,4 +1,5 @@
 import type { LeasedJob } from '../generated/models.ts'
+import { parseJson } from '../json.ts'
 import type { AsJson } from '../json-types.ts'
 import { toJobValue } from '../transport/encoding.ts'
 import { currentTimestamp } from '../transport/node-runtime.ts'
@@ -67,7 +68,7 @@ export function createTestJob<Payload>(
     atMostOnce: false,
     enqueuedAt: currentTimestamp(),
     ...options,
-    payload: JSON.parse(toJobValue("the job's payload", payload)),
+    payload: parseJson(toJobValue("the job's payload", payload)),
     progressValues,
     logLines,
     progress: (percent) => void progressValues.push(validPercent(percent)),

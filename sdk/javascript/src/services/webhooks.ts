@@ -37,7 +37,7 @@ export interface WebhookEvent extends IdempotencyOption {
   readonly tenant: Key
   /** Such as `invoice.paid`. */
   readonly type: string
-  /** Any JSON value of up to 256 KiB. A `bigint` is sent as an exact number. */
+  /** Any JSON value of up to 256 KiB. */
   readonly payload: unknown
   /**
    * The `webhook-id` that receivers get: up to 255 printable ASCII characters, without spaces or dots. It is also the

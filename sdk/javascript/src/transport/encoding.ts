@@ -10,7 +10,8 @@ import {
   QuotaExceededError,
 } from '../errors.ts'
 import type { Problem } from '../generated/paths.ts'
-import { sha256Hex, uniqueId } from './node-runtime.ts'
+import { parseJson, stringifyJson } from '../json.ts'
+import { sha256Hex } from './node-runtime.ts'
 import { type Key, keyText } from './options.ts'
 
 export const BODY_BYTES_MAX = 1024 * 1024
@@ -32,18 +33,12 @@ export function formatTarget(template: string, path: object = {}, query?: object
 }
 
 /**
- * Serializes `value`, which errors call `subject`. `undefined` becomes `null`.
+ * Serializes `value`, which errors call `subject`. Its last word starts their paths. `undefined` becomes `null`.
  * @throws InvalidRequestError if JSON cannot represent the value
  */
-export function toJson(
-  subject: string,
-  value: unknown,
-  replacer?: (name: string, value: unknown) => unknown,
-): string {
+export function toJson(subject: string, value: unknown, isReadBack = true): string {
   try {
-    const json = JSON.stringify(value ?? null, replacer)
-    if (json === undefined) throw new TypeError(`it is a ${typeof value}`)
-    return json
+    return stringifyJson(value ?? null, subject.slice(subject.lastIndexOf(' ') + 1), isReadBack)
   } catch (cause) {
     throw new InvalidRequestError(`${subject} cannot be serialized as JSON: ${cause}`, { cause })
   }
@@ -65,16 +60,9 @@ export function toJobValue(subject: string, value: unknown): string {
   return withinSize(subject, toJson(subject, value), PAYLOAD_BYTES_MAX)
 }
 
-/** Serializes a webhook event's payload, and checks its size. A `bigint` becomes an exact JSON number. */
+/** Serializes a webhook event's payload, and checks its size. */
 export function toEventPayload(payload: unknown): string {
-  let marker: string | undefined
-  const json = toJson('the payload', payload, (_, value) => {
-    if (typeof value !== 'bigint') return value
-    marker ??= `${uniqueId()}:`
-    return marker + value
-  })
-  const exact = marker === undefined ? json : json.replace(new RegExp(`"${marker}(-?\\d+)"`, 'g'), '$1')
-  return withinSize('the payload', exact, PAYLOAD_BYTES_MAX)
+  return withinSize('the payload', toJson('the payload', payload, false), PAYLOAD_BYTES_MAX)
 }
 
 /** Returns the Idempotency-Key header for a caller's key, which is unique only within `scope`. */
@@ -88,7 +76,7 @@ export function scopedKey(kind: string, scope: string, key: Key | undefined): st
 /** Parses a response body. Returns null unless it is a JSON object. */
 export function parseObject(text: string): object | null {
   try {
-    const value: unknown = JSON.parse(text)
+    const value = parseJson(text)
     return typeof value === 'object' ? value : null
   } catch {
     return null

@@ -1,4 +1,5 @@
 import { InvalidRequestError } from '../errors.ts'
+import { lossOf } from '../json.ts'
 
 /**
  * The connection settings of a `Millrace` client. For the brokers in `MILLRACE_URL`, the credentials default to
@@ -86,9 +87,8 @@ export function rejectUnknownOptions<Options extends object>(
       `expected an object with the options ${known.join(', ')}; got ${options === null ? null : typeof options}`,
     )
   // A promise that lacks its `await`, a Map or URLSearchParams has no fields, so it would pass as `{}`.
-  const type = Object.prototype.toString.call(options).slice('[object '.length, -1)
-  if (['Promise', 'Map', 'URLSearchParams'].includes(type))
-    throw new InvalidRequestError(`expected a plain object with options; got a ${type}`)
+  const loss = Symbol.toStringTag in options && lossOf(options)
+  if (loss) throw new InvalidRequestError(`expected a plain object with options; got ${loss}`)
   for (const name of Object.keys(options)) {
     if (known.includes(name as keyof Options)) continue
     const meant = known.find(

@@ -31,7 +31,7 @@ export type Input<Value> = Value extends readonly (infer Item)[]
  * @throws InvalidRequestError for any other field, and for a scope without a value
  */
 export function toWire(schema: Schema | undefined, value: unknown): unknown {
-  if (types.isDate(value)) return value.toJSON() ?? String(value)
+  if (types.isDate(value)) return value.toJSON() ?? value
   if (schema === undefined || value === undefined || value === null) return value
   const { items, properties } = schema.$ref ? SCHEMAS[schema.$ref]! : schema
   if (items && Array.isArray(value)) return value.map((item) => toWire(items, item))

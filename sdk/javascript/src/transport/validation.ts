@@ -2,6 +2,7 @@ import { InvalidRequestError } from '../errors.ts'
 import type { Operations } from '../generated/models.ts'
 import type { Check, Increment, JobBatch, NewJob } from '../generated/paths.ts'
 import { REQUESTS, SCHEMAS } from '../generated/schemas.ts'
+import { stringifyJson } from '../json.ts'
 import { camelCase } from './options.ts'
 import type { Schema } from './schema.ts'
 
@@ -79,7 +80,9 @@ function allowsTypeOf(value: unknown, { type }: Schema): boolean {
 
 function validate(declared: Schema | boolean | undefined, value: unknown, name: string): void {
   if (typeof declared !== 'object' || value === undefined) return
-  const fail = (rule: string) => reject(`${name} must ${rule}; got ${JSON.stringify(value).slice(0, 100)}`)
+  if (typeof value === 'bigint') value = Number(value)
+  const fail = (rule: string) =>
+    reject(`${name} must ${rule}; got ${stringifyJson(value, name).slice(0, 100)}`)
   const alternatives = alternativesOf(declared)
   const schema =
     alternatives.find((alternative) => allowsTypeOf(value, alternative)) ??

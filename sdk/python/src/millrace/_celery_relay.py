@@ -25,6 +25,7 @@ import json
 import os
 import signal
 import socket
+import sys
 import time
 import uuid
 from collections.abc import Callable, Coroutine
@@ -33,7 +34,7 @@ from dataclasses import dataclass
 from itertools import count
 from typing import Any
 
-from ._codec import BODY_BYTES_MAX, JsonObject, milliseconds
+from ._codec import BODY_BYTES_MAX, JsonObject, encode, milliseconds
 from ._lease import (
     LONG_POLL_SECONDS_MAX,
     LOST_FRACTION,
@@ -301,7 +302,7 @@ class _Relay(AsyncRunner):
 
     def _write(self, **event: object) -> None:
         if not self._writer.is_closing():
-            self._writer.write(json.dumps(event, default=str).encode() + b"\n")
+            self._writer.write(encode(event, "event", sys.maxsize) + b"\n")
 
     async def _within(self, seconds: float, condition: Callable[[], object]) -> None:
         deadline = time.monotonic() + seconds

@@ -2,7 +2,9 @@
 
 import json
 import math
+import re
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import fields, is_dataclass
 from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
@@ -28,18 +30,57 @@ class Unstorable:
         self.reason = reason
 
 
+class _Number(Decimal):
+    """A JSON number that an int or a float cannot hold. Unlike another Decimal, it is written as a number."""
+
+
 def encode(value: object, role: str, bytes_max: int) -> bytes:
     """Serializes a value as JSON. `role` names the value in errors."""
     try:
-        text = json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_plain)
-    except (TypeError, ValueError, RecursionError) as error:
-        raise InvalidRequestError(f"the {role} cannot be serialized as JSON: {error}") from error
+        text = _ENCODER.encode(value)
+        if _CONVERTED_KEY.search(text):
+            json.loads(text, object_pairs_hook=_distinct)
+    except (TypeError, ValueError, RecursionError):
+        try:
+            text = _write(value, role.split()[-1], frozenset())
+        except (ValueError, RecursionError) as error:
+            raise InvalidRequestError(f"the {role} cannot be serialized as JSON: {error}") from error
     # A lone surrogate has no UTF-8 form. Python's escape for it is also valid JSON.
     data = text.encode(errors="backslashreplace")
     if len(data) > bytes_max:
         detail = f"the {role} has {len(data)} bytes as JSON, but the limit is {bytes_max} bytes"
         raise PayloadTooLargeError(detail, 413, "payload-too-large")
     return data
+
+
+def _write(value: Any, path: str, parents: frozenset[int]) -> str:
+    """Serializes what `_ENCODER` cannot, or raises `ValueError` with the path of the faulty part."""
+    if id(value) in parents:
+        raise ValueError(f"{path} is a circular reference")
+    if isinstance(value, list | tuple):
+        parents |= {id(value)}
+        return f"[{','.join(_write(item, f'{path}[{index}]', parents) for index, item in enumerate(value))}]"
+    try:
+        if type(value) in (int, _Number):
+            return str(Decimal(value))
+        if isinstance(value, str | int | float | None):
+            return _ENCODER.encode(value)
+        if isinstance(value, dict):
+            members = _distinct(
+                [(_ENCODER.encode({key: 0})[1:-2], (f"{path}.{key}", value[key])) for key in value]
+            )
+        else:
+            members = {"": (path, _plain(value))}
+    except (TypeError, ValueError) as error:
+        raise ValueError(f"{path}: {error}") from error
+    text = ",".join(name + _write(item, at, parents | {id(value)}) for name, (at, item) in members.items())
+    return f"{{{text}}}" if isinstance(value, dict) else text
+
+
+def _distinct(pairs: list[tuple[str, T]]) -> dict[str, T]:
+    if len(members := dict(pairs)) < len(pairs):
+        raise ValueError("two of its keys have the same text")
+    return members
 
 
 def json_copy(value: object, role: str) -> Any:
@@ -49,7 +90,7 @@ def json_copy(value: object, role: str) -> Any:
 
 def _plain(value: Any) -> object:
     """Returns a form that other languages can read. `from_json` converts it back."""
-    if isinstance(value, UUID | Decimal):
+    if isinstance(value, UUID | Decimal) and type(value) is not _Number:
         return str(value)
     if isinstance(value, date | time):
         return value.isoformat()
@@ -76,10 +117,22 @@ def _parse_integer(digits: str) -> int | Decimal:
         return int(digits)
     except ValueError:
         # Python limits an int to 4,300 digits. One such payload must not fail a whole batch of jobs.
-        return Decimal(digits)
+        return _Number(digits)
 
 
-_DECODER = json.JSONDecoder(parse_int=_parse_integer)
+def _parse_float(text: str) -> float | Decimal:
+    """Returns a float, unless that would overflow or change digits before the decimal point."""
+    value = float(text)
+    if abs(value) >= 2**53 and (math.isinf(value) or "e" not in text.lower()):
+        with suppress(ArithmeticError):  # The exponent of a Decimal has a limit too.
+            return value if Decimal(text) == Decimal(value) else _Number(text)
+    return value
+
+
+_DECODER = json.JSONDecoder(parse_int=_parse_integer, parse_float=_parse_float)
+_ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_plain)
+# A key such as 1 becomes "1", and so may replace another key.
+_CONVERTED_KEY = re.compile(r'"(?:[-\d][-+.\de]*|true|false|null)":')
 
 
 def decode(model: type[T], body: JsonObject) -> T:

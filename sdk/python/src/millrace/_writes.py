@@ -51,6 +51,7 @@ _RANGES = {
     "stalls": (0, 100),
 }
 
+_BYTES = bytes | bytearray | memoryview
 Headers = Mapping[str, str | bytes | None]
 
 
@@ -170,9 +171,12 @@ def event_record(event: JsonObject) -> JsonObject:
 
 def record_body(value: object, key: Key | bytes | None, headers: Headers | None) -> JsonObject:
     require(isinstance(headers, Mapping | None), "headers", headers, "a dict")
-    is_raw = isinstance(value, str | bytes | None)
+    is_raw = isinstance(value, str | _BYTES | None)
     fields = [
-        {"key": text("header name", name, NOT_EMPTY), "value": _content("header", as_text(each))}
+        {
+            "key": _content("header name", text("header name", name, NOT_EMPTY)),
+            "value": _content("header", as_text(each)),
+        }
         for name, each in (headers or {}).items()
     ]
     body = {"value": _content("value", value) if is_raw else _json_text(value)}
@@ -184,5 +188,7 @@ def _json_text(value: object) -> JsonText:
 
 
 def _content(role: str, value: object) -> object:
-    require(isinstance(value, str | bytes | None), role, value, "a string, an integer or bytes")
-    return {"base64": base64.b64encode(value).decode()} if isinstance(value, bytes) else value
+    require(isinstance(value, str | _BYTES | None), role, value, "a string, an integer or bytes")
+    if isinstance(value, str) and re.search(r"[\ud800-\udfff]", value):
+        raise InvalidRequestError(f"the {role} has an unpaired surrogate: use valid Unicode, or bytes")
+    return {"base64": base64.b64encode(value).decode()} if isinstance(value, _BYTES) else value

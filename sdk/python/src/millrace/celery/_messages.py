@@ -2,6 +2,7 @@
 
 import base64
 import json
+import sys
 import time
 import uuid
 from datetime import datetime, timezone
@@ -11,7 +12,7 @@ from celery.utils.time import maybe_iso8601, maybe_make_aware
 from kombu import compression
 from kombu.utils import json as kombu_json
 
-from .._codec import PAYLOAD_BYTES_MAX, JsonObject, present
+from .._codec import PAYLOAD_BYTES_MAX, JsonObject, encode, present
 from .._writes import integer
 from ..errors import PayloadTooLargeError
 
@@ -75,7 +76,7 @@ def _compressed(message: JsonObject) -> JsonObject:
 
 def message_of(job: JsonObject, queue: str) -> JsonObject:
     """Returns the message in a job. A job from a schedule or an SDK calls the task with its name."""
-    message: Any = kombu_json.loads(json.dumps(job["payload"])) or {}
+    message: Any = kombu_json.loads(encode(job["payload"], "payload", sys.maxsize)) or {}
     if not (isinstance(message, dict) and "properties" in message):
         if not isinstance(message, dict) or message.keys() - {"args", "kwargs"}:
             raise ValueError('the payload of a Celery task must be an object with "args" or "kwargs"')

@@ -19,7 +19,7 @@ from celery.utils.time import maybe_iso8601
 
 from .. import errors
 from .._celery_relay import FLUSH_SECONDS, RELEASE
-from .._codec import JsonObject
+from .._codec import JsonObject, parse
 from .._lease import LONG_POLL_SECONDS_MAX
 from .._request import backoff, is_transient
 from ._broker import Broker, logger
@@ -186,7 +186,7 @@ class Jobs(Source):
         while data := self._receive():
             *lines, partial_line = (partial_line + data).split(b"\n")
             for line in lines:
-                self._apply(json.loads(line))
+                self._apply(parse(line))
         self._fail(errors.UnavailableError("the process that receives this worker's tasks has ended"))
 
     def _fail(self, error: Exception) -> None:

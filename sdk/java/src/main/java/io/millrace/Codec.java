@@ -9,6 +9,7 @@ import com.fasterxml.jackson.databind.DeserializationContext;
 import com.fasterxml.jackson.databind.DeserializationFeature;
 import com.fasterxml.jackson.databind.JavaType;
 import com.fasterxml.jackson.databind.JsonDeserializer;
+import com.fasterxml.jackson.databind.JsonMappingException;
 import com.fasterxml.jackson.databind.MapperFeature;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.PropertyNamingStrategies;
@@ -59,7 +60,7 @@ record Codec(ObjectMapper payloadMapper) {
               .disable(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES)
               .build());
 
-  private static final Pattern LONE_SURROGATE = Pattern.compile("\\p{Cs}");
+  static final Pattern LONE_SURROGATE = Pattern.compile("\\p{Cs}");
 
   /** Serializes a payload or result. {@code role} names the value in errors. */
   Json writeValue(String role, Object value) {
@@ -103,11 +104,18 @@ record Codec(ObjectMapper payloadMapper) {
 
   private static String write(ObjectMapper mapper, String role, Object value, int bytesMax) {
     var output = new TruncatingWriter(bytesMax);
-    try {
-      mapper.writeValue(output, value);
+    try (var generator = new ExactJson.Generator(mapper.createGenerator(output))) {
+      mapper.writeValue(generator, value);
     } catch (IOException failure) {
-      throw Arguments.invalid("cannot serialize the " + role + " as JSON: " + failure.getMessage())
-          .causedBy(failure);
+      var path = new StringBuilder(role);
+      if (failure instanceof JsonMappingException located) {
+        for (var step : located.getPath()) {
+          path.append(
+              step.getIndex() < 0 ? "." + step.getFieldName() : "[" + step.getIndex() + "]");
+        }
+      }
+      String detail = "cannot serialize the %s as JSON: %.200s: %.500s";
+      throw Arguments.invalid(detail.formatted(role, path, failure.getMessage())).causedBy(failure);
     }
     // UTF-8 cannot encode half of a surrogate pair, but a JSON escape can.
     String text =

@@ -5,6 +5,7 @@ import com.fasterxml.jackson.annotation.JsonValue;
 import com.fasterxml.jackson.core.JsonProcessingException;
 import com.fasterxml.jackson.core.type.TypeReference;
 import com.fasterxml.jackson.databind.ObjectMapper;
+import java.io.IOException;
 import java.lang.reflect.Type;
 
 /**
@@ -39,12 +40,14 @@ public final class Json {
   }
 
   private <T> T read(Type type) {
-    try {
-      return mapper.readValue(text, mapper.constructType(type));
+    try (var parser = new ExactJson.Parser(mapper.createParser(text))) {
+      return mapper.readValue(parser, mapper.constructType(type));
     } catch (JsonProcessingException failure) {
       throw Arguments.invalid(
               "cannot read the JSON as " + type.getTypeName() + ": " + failure.getOriginalMessage())
           .causedBy(failure);
+    } catch (IOException impossible) {
+      throw new IllegalStateException(impossible);
     }
   }
 

@@ -28,11 +28,14 @@ public final class NewRecord extends Fields<NewRecord> {
   /** Adds a header. Its value has the same types as a key. */
   public NewRecord header(String name, Object value) {
     List<Object> headers = new ArrayList<>((List<?>) values.getOrDefault("headers", List.of()));
-    headers.add(copyWith(Map.of("key", name), "value", contentOf(value)));
+    headers.add(copyWith(Map.of("key", contentOf(name)), "value", contentOf(value)));
     return with("headers", headers);
   }
 
   static Object contentOf(Object value) {
+    Arguments.require(
+        !(value instanceof String text && Codec.LONE_SURROGATE.matcher(text).find()),
+        "the record has an unpaired surrogate: use valid Unicode, or bytes");
     return value instanceof byte[] bytes
         ? Map.of("base64", Base64.getEncoder().encodeToString(bytes))
         : Arguments.key(value);

@@ -2,11 +2,17 @@ package io.millrace;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.fasterxml.jackson.core.type.TypeReference;
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
 import java.time.Instant;
+import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -47,6 +53,53 @@ class CodecTest {
         json.toString());
     assertEquals(orders, json.as(new TypeReference<List<Order>>() {}));
     assertThrows(InvalidRequestException.class, () -> json.as(Order.class));
+  }
+
+  static Stream<Object> lossyValues() {
+    List<Object> cycle = new ArrayList<>();
+    cycle.add(cycle);
+    return Stream.of(
+            Double.NaN,
+            Float.NEGATIVE_INFINITY,
+            new double[] {1, Double.NaN},
+            new float[] {Float.NaN},
+            new CompletableFuture<>(),
+            Stream.of(1),
+            new Object(),
+            Map.of(1, "a", "1", "b"),
+            cycle)
+        .map(Collections::singletonList);
+  }
+
+  @ParameterizedTest(name = "{index}")
+  @MethodSource("lossyValues")
+  void rejectsAValueWithoutAJsonFormWithItsPath(List<Object> holder) {
+    var payload = Map.of("user", Map.of("ids", List.of(1, 2, holder.get(0))));
+    for (Codec codec : List.of(Codec.DEFAULT, new Codec(new ObjectMapper()))) {
+      var failure =
+          assertThrows(InvalidRequestException.class, () -> codec.writeValue("payload", payload));
+      assertTrue(failure.getMessage().contains("payload.user.ids[2]"), failure.getMessage());
+    }
+  }
+
+  @Test
+  void neverRoundsAnInteger() {
+    var mapper = Codec.DEFAULT.payloadMapper();
+    assertEquals(9007199254740993L, new Json("9007199254740993.0", mapper).as(long.class));
+    assertEquals(1, new Json("1.0", mapper).as(Integer.class));
+    for (Class<?> type : List.of(int.class, Long.class)) {
+      assertThrows(InvalidRequestException.class, () -> new Json("1.5", mapper).as(type));
+    }
+    String text = "{\"z\":[12345678901234567.89,1E+400,1.0,18446744073709551617],\"1\":0.1}";
+    for (Class<?> type : List.of(Object.class, JsonNode.class)) {
+      assertEquals(
+          text, Codec.DEFAULT.writeValue("result", new Json(text, mapper).as(type)).toString());
+    }
+  }
+
+  @Test
+  void rejectsRecordTextThatUtf8WouldChange() {
+    assertThrows(InvalidRequestException.class, () -> NewRecord.of(1).header("a", "\ud800"));
   }
 
   @Test
