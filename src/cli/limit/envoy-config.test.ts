@@ -20,16 +20,13 @@ function rulesOf(descriptors: string, options?: EnvoyImportOptions) {
 }
 
 describe('envoyproxy/ratelimit config conversion', () => {
-  it('imports quota_mode as shadow mode, and warns about it and about metadata', () => {
+  it('imports a descriptor with metadata, and warns that it is not sent', () => {
     const warnings: string[] = []
-    const rules = rulesOf(`- key: a\n  quota_mode: true\n  metadata: { b: { c: d } }\n  ${RATE}`, {
+    const rules = rulesOf(`- key: a\n  metadata: { b: { c: d } }\n  ${RATE}`, {
       warn: (text) => warnings.push(text),
     })
-    expect(rules).toMatchObject([{ limit: 3, shadow: true }])
-    expect(warnings).toEqual([
-      '0.yaml:4: quota_mode is imported as shadow_mode, which never rejects',
-      '0.yaml:5: metadata is not sent to Envoy',
-    ])
+    expect(rules).toMatchObject([{ limit: 3 }])
+    expect(warnings).toEqual(['0.yaml:4: metadata is not sent to Envoy'])
   })
 
   it('creates one limit per rate_limit and per leaf descriptor', () => {
@@ -82,6 +79,7 @@ describe('envoyproxy/ratelimit config conversion', () => {
     ['- key: a\n  rate_limit:\n    unit: day\n    shadow_mode: true', "6: unknown key 'shadow_mode'"],
     ['- key: a\n  key: b', '4: invalid YAML'],
     ['- key: a\n---\ndomain: b', '4: invalid YAML'],
+    ['- key: a\n  quota_mode: true', '4: quota_mode is not supported'],
     ['- key: a\n  value: /a/*/b', '4: a * before the last character'],
     ['- key: a\n  value: b\n  share_threshold: true', '5: share_threshold requires a wildcard'],
     ['- { key: a, value: b }\n- { key: a_b }', "4: duplicate descriptor 'a_b'"],

@@ -90,10 +90,10 @@ function* convertDescriptors(
     )
     if (parentPath.length === DESCRIPTOR_DEPTH_MAX)
       descriptor.fail(`descriptors can be nested at most ${DESCRIPTOR_DEPTH_MAX} levels deep`)
-    const isQuota = fields.quota_mode.asBoolean()
-    if (isQuota)
-      options.warn?.(
-        `${fields.quota_mode.location}: quota_mode is imported as shadow_mode, which never rejects`,
+    // The service rejects a request only if all its descriptors in quota mode are over their limits.
+    if (fields.quota_mode.asBoolean())
+      fields.quota_mode.fail(
+        'quota_mode is not supported; remove it to reject each request over this limit, or use shadow_mode to reject none',
       )
     if (!fields.metadata.isNull) options.warn?.(`${fields.metadata.location}: metadata is not sent to Envoy`)
     // These two flags only affect Envoy's metric names, so they are validated and ignored.
@@ -106,7 +106,7 @@ function* convertDescriptors(
       descriptor.fail(`duplicate descriptor '${compositeKey(step)}', first at ${firstLocation}`)
     siblings.set(compositeKey(step), descriptor.location)
     const path = [...parentPath, step]
-    const isShadow = fields.shadow_mode.asBoolean() || isQuota
+    const isShadow = fields.shadow_mode.asBoolean()
     const children = fields.descriptors.asList()
     // A leaf without a limit is kept, because it exempts its requests from a less specific descriptor.
     if (!fields.rate_limit.isNull || children.length === 0)
