@@ -39,7 +39,7 @@ test('explains a duplicate name and a concurrent edit without HTTP terms', async
 test('names and focuses an invalid field, and clears the error after an edit', async () => {
   const { ui, errorFor } = await start('limits')
   await ui.click('Create rate limit')
-  expect(await errorFor({ Name: 'new', Per: '1 minute' })).toMatch(/^"Per" must be a duration/)
+  expect(await errorFor({ Name: 'new', Per: '1 minute' })).toMatch(/^"Per" must be .*a duration/)
   expect(await ui.dialog.locator(':focus').inputValue()).toBe('1 minute')
   await ui.fill({ Per: '1m' })
   await ui.dialog.getByRole('alert').waitFor({ state: 'detached' })

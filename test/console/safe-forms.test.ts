@@ -138,3 +138,60 @@ test("shows the Edit buttons of a broker's configuration without scrolling", asy
   expect(x + width).toBeLessThan(1280)
   await ui.audit('broker-configuration')
 })
+
+test('creates no second API key or portal link after a lost response', async () => {
+  const ui = await openDialog('access?tab=api-keys', 'Create API key', { User: 'ann' })
+  await ui.loseResponse('/api-keys')
+  const error = await ui.submitForError()
+  const keys = (await send('GET api-keys')).keys as { id: string }[]
+  expect(keys).toHaveLength(1)
+  expect(error).toContain(`The API key ${keys[0]!.id} was created`)
+
+  await ui.goto('webhooks/tenants/acme')
+  await ui.click('Create portal link')
+  await ui.loseResponse('/portal-links')
+  expect(await ui.submitForError()).toContain('was created')
+  expect((await send('GET tenants/acme/portal-links')).links).toHaveLength(1)
+})
+
+test("neither adding nor editing a quota replaces a colleague's limit", async () => {
+  const PRODUCE = 'Produce per broker (bytes/s)'
+  const setRate = (producer_byte_rate: number) =>
+    send('POST quotas', { entity: { client_id: 'app' }, values: { producer_byte_rate } })
+  const ui = await openDialog('cluster?tab=quotas', 'Add quota', { 'Client ID': 'app', [PRODUCE]: '1MiB' })
+  await setRate(1_000)
+  expect(await ui.submitForError()).toContain('is already set')
+  await ui.click('Cancel')
+  await ui.click('Edit quota')
+  await setRate(2_000)
+  await ui.fill({ [PRODUCE]: '1MiB' })
+  expect(await ui.submitForError()).toMatch(CONFLICT)
+  expect((await send('GET quotas')).quotas).toMatchObject([{ values: { producer_byte_rate: 2_000 } }])
+})
+
+test("does not restore the throttle before a colleague's change", async () => {
+  const ui = await openDialog('cluster?tab=moves', 'Set throttle')
+  await send('PUT cluster/throttle', { bytes_per_second: 123_456 })
+  expect(await ui.submitForError()).toMatch(CONFLICT)
+})
+
+test('a repeated deletion of all records keeps those that have arrived since', async () => {
+  await createTopic('emptied', 5)
+  const ui = await openDialog('topics/emptied', 'Delete records', { 'Type emptied to confirm': 'emptied' })
+  await ui.loseResponse('/delete-records')
+  await send('POST topics/emptied/records', { value: 'new' })
+  expect(await ui.submitForError()).toMatch(CONFLICT)
+  expect(await countOf('emptied')).toBe(1)
+})
+
+test('the form of a webhook keeps its secret path, and shows no placeholder as the URL', async () => {
+  await send('PUT webhooks/hidden', { url: 'http://127.0.0.1:1/token', topics: ['events'] })
+  const ui = await openDialog('webhooks/hidden', 'Edit', { Description: 'edited' })
+  expect(await ui.dialog.getByLabel('URL', { exact: true }).inputValue()).toBe('')
+  await ui.audit('webhook-edit')
+  await ui.submit()
+  expect(await send('GET webhooks/hidden')).toMatchObject({
+    url: 'http://127.0.0.1:1/[redacted]',
+    description: 'edited',
+  })
+})

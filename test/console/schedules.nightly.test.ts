@@ -26,6 +26,8 @@ async function start() {
 
 test('previews a pattern in its time zone, creates the schedule and its topic, and shows it run', async () => {
   const { ui, read, cli } = await start()
+  // The first request reports that the topic is missing.
+  ui.allowFailures(409)
   await ui.see('No schedules yet')
   await ui.click('Create schedule')
   await ui.fill({

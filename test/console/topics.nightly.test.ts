@@ -72,14 +72,14 @@ test('shows the usage and consumers of topics, and deletes records and several t
   await ui.audit('topic-groups')
   await ui.click('Partitions')
   await ui.click('Delete records')
-  await ui.see('deletes 20 records')
+  await ui.see('deletes the records at 20 offsets')
   await ui.fill({
     Delete: 'offset',
     Offset: '3',
     Partition: '1',
     'Type shop.payments to confirm': 'shop.payments',
   })
-  await ui.see('deletes 3 records')
+  await ui.see('deletes the records at 3 offsets')
   const command = await ui.submit()
   await ui.see(/^17$/)
   await run(command)

@@ -52,3 +52,21 @@ export async function once<Result>(header: IdempotencyHeader, load: () => Promis
   if (!firstResults.has(header)) firstResults.set(header, await load())
   return firstResults.get(header) as Result
 }
+
+/**
+ * Stops the retry of a request that has created a credential. The broker does not store the secret, so it cannot
+ * repeat the response.
+ * @param existing the existing credentials that look like the requested one
+ */
+export async function requireNoneCreated(
+  header: IdempotencyHeader,
+  noun: string,
+  existing: readonly { readonly id: string }[],
+): Promise<void> {
+  const before = await once(header, async () => new Set(existing.map(({ id }) => id)))
+  const id = existing.find(({ id }) => !before.has(id))?.id
+  if (id !== undefined)
+    throw new Error(
+      `The ${noun} ${id} was created, but the response with its secret was lost. Revoke it, and create another.`,
+    )
+}

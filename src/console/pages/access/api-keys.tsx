@@ -1,6 +1,7 @@
 import type { ApiKey, CreatedApiKey } from '../../../../sdk/javascript/src/client.ts'
 import { parseDuration } from '../../../base/units.ts'
 import { api, apiWithLogin } from '../../lib/api.ts'
+import { requireNoneCreated } from '../../lib/bulk.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatCount } from '../../lib/format.ts'
 import { useAllowed } from '../../lib/permissions.ts'
@@ -65,15 +66,18 @@ export function CreateApiKey({ owner }: { readonly owner?: string }) {
       command={({ isScoped, scope, password: _secret, ...options }) =>
         cliCommand('apikey create', [], { ...options, ...(isScoped && grantOptions(scope)) })
       }
-      submit={({ isScoped, scope, expires, password, ...body }) =>
-        (needsPassword ? apiWithLogin({ username: user!, password }) : api).POST('/v1/api-keys', {
+      submit={async ({ isScoped, scope, expires, password, ...body }, header) => {
+        const { keys } = (await api.GET('/v1/api-keys')).data
+        const alike = keys.filter((key) => key.owner === body.owner && key.description === body.description)
+        await requireNoneCreated(header, 'API key', alike)
+        return (needsPassword ? apiWithLogin({ username: user!, password }) : api).POST('/v1/api-keys', {
           body: {
             ...body,
             ...(expires && { expires_in_ms: parseDuration(expires) }),
             ...(isScoped && { scope: expandGrant(scope) }),
           },
         })
-      }
+      }}
       success="API key created"
       result={({ data }) => <NewKey created={data} />}
     />

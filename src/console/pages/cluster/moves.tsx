@@ -5,6 +5,7 @@ import { formatBytes, formatCount } from '../../lib/format.ts'
 import { useAllowed } from '../../lib/permissions.ts'
 import { href } from '../../lib/router.ts'
 import { useGet } from '../../lib/use-query.ts'
+import { requireUnchanged } from '../../lib/versions.ts'
 import { Action } from '../../ui/action.tsx'
 import { TextField } from '../../ui/fields.tsx'
 import { Card } from '../../ui/layout.tsx'
@@ -95,9 +96,15 @@ function Throttle({ rate }: { readonly rate: number }) {
           ? cliCommand('config set broker all', [`${THROTTLE_CONFIG}=${parseSize(text)}`])
           : cliCommand('config unset broker all', [THROTTLE_CONFIG])
       }
-      submit={({ text }) =>
-        api.PUT('/v1/cluster/throttle', { body: text ? { bytes_per_second: parseSize(text) } : {} })
-      }
+      submit={async ({ text }) => {
+        const body = text ? { bytes_per_second: parseSize(text) } : {}
+        requireUnchanged(
+          (await api.GET('/v1/cluster/throttle')).data.bytes_per_second,
+          rate,
+          body.bytes_per_second,
+        )
+        return api.PUT('/v1/cluster/throttle', { body })
+      }}
       success="Throttle set"
     />
   )

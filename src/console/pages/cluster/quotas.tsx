@@ -4,6 +4,7 @@ import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { confirmationOf, formatBytes, formatNumber } from '../../lib/format.ts'
 import { useGet } from '../../lib/use-query.ts'
+import { requireUnchanged } from '../../lib/versions.ts'
 import { Action, type Form } from '../../ui/action.tsx'
 import { SelectField, TextField } from '../../ui/fields.tsx'
 import { Collapsible } from '../../ui/layout.tsx'
@@ -139,10 +140,26 @@ export function SetQuota({
       initial={initial}
       fields={(form) => <QuotaFields {...form} isEdit={values !== undefined} />}
       command={(form) => commandOf(changeOf(form))}
-      submit={(form) => api.POST('/v1/quotas', { body: changeOf(form) })}
+      submit={(form) => saveQuota(changeOf(form), values)}
       success="Quota saved"
     />
   )
+}
+
+/** Saves the limits in `body`, unless one of them differs from what the form has shown. */
+async function saveQuota(body: Quota, shown: Quota['values'] | undefined) {
+  const search = JSON.stringify(Object.values(body.entity).find(Boolean) ?? null)
+  const { data } = await api.GET('/v1/quotas', { params: { query: { search, limit: 1000 } } })
+  const stored = data.quotas.find(({ entity }) =>
+    keysOf(TYPES).every((type) => entity[type] === body.entity[type]),
+  )
+  for (const key of keysOf(body.values)) {
+    const value = stored?.values[key] ?? null
+    if (!shown && value !== null && value !== body.values[key])
+      throw new Error(`"${QUOTAS[key][0]}" is already set. Change it with Edit quota.`)
+    requireUnchanged(value, shown?.[key] ?? null, body.values[key])
+  }
+  return api.POST('/v1/quotas', { body })
 }
 
 function QuotaFields({ values: { scope }, bind, isEdit }: Form<Values> & { readonly isEdit: boolean }) {

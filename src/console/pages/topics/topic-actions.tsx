@@ -1,9 +1,11 @@
 import { toBaseUnit } from '../../../base/units.ts'
 import { api } from '../../lib/api.ts'
+import { once } from '../../lib/bulk.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { confirmationOf, formatCount } from '../../lib/format.ts'
 import { navigate, route } from '../../lib/router.ts'
 import { useQuery } from '../../lib/use-query.ts'
+import { requireUnchanged } from '../../lib/versions.ts'
 import { Action, type Form } from '../../ui/action.tsx'
 import { SelectField, TextField, TimeField } from '../../ui/fields.tsx'
 import { Collapsible } from '../../ui/layout.tsx'
@@ -227,7 +229,15 @@ export function DeleteRecords({ topic, count }: TopicProps) {
           execute: true,
         })
       }
-      submit={(values) => send(values, false)}
+      submit={async (values, header) => {
+        if (values.before === 'latest') {
+          // A retry must not delete the records that have arrived since the first attempt.
+          const { data } = await api.GET('/v1/topics/{topic}', { params: { path: { topic } } })
+          const ends = data.partitions.map(({ end_offset }) => end_offset)
+          requireUnchanged(ends, await once(header, async () => ends))
+        }
+        return send(values, false)
+      }}
       success="Records deleted"
     />
   )

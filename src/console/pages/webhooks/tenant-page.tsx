@@ -1,6 +1,8 @@
 import { parseDuration } from '../../../base/units.ts'
 import { api } from '../../lib/api.ts'
+import { requireNoneCreated } from '../../lib/bulk.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
+import { NAME_LIST } from '../../lib/name-list.ts'
 import { href, navigate } from '../../lib/router.ts'
 import { useGet } from '../../lib/use-query.ts'
 import { Action } from '../../ui/action.tsx'
@@ -71,7 +73,6 @@ function Links({ tenant }: Props) {
 
 /** The button that creates a portal link. Without `tenant`, the user enters one. */
 export function CreateLink({ tenant }: Partial<Props>) {
-  const listOf = (text: string) => text.split(',').flatMap((item) => item.trim() || [])
   return (
     <Action
       label="Create portal link"
@@ -99,22 +100,25 @@ export function CreateLink({ tenant }: Partial<Props>) {
       command={({ tenant, ttl, topics, types, isSvix }) =>
         cliCommand('webhook portal', [tenant], {
           ttl,
-          topic: listOf(topics),
-          'event-type': listOf(types),
+          topic: NAME_LIST.parse(topics),
+          'event-type': NAME_LIST.parse(types),
           mode: isSvix && 'svix',
         })
       }
-      submit={({ tenant, ttl, topics, types, isSvix }) =>
-        api.POST('/v1/tenants/{tenant}/portal-links', {
-          params: { path: { tenant } },
+      submit={async ({ tenant, ttl, topics, types, isSvix }, header) => {
+        const params = { path: { tenant } }
+        const { links } = (await api.GET('/v1/tenants/{tenant}/portal-links', { params })).data
+        await requireNoneCreated(header, 'link', links)
+        return api.POST('/v1/tenants/{tenant}/portal-links', {
+          params,
           body: {
             ...(ttl && { ttl_ms: parseDuration(ttl) }),
-            ...(topics && { topics: listOf(topics) }),
-            ...(types && { event_types: listOf(types) }),
+            ...(topics && { topics: NAME_LIST.parse(topics) }),
+            ...(types && { event_types: NAME_LIST.parse(types) }),
             ...(isSvix && { endpoint_settings: { mode: 'svix' as const } }),
           },
         })
-      }
+      }}
       success="Portal link created"
       result={({ data }) => (
         <>
@@ -139,11 +143,13 @@ function RevokeLinks({ tenant, link }: Props & { readonly link?: string }) {
       command={() =>
         cliCommand('webhook portal', [tenant], { revoke: link, 'revoke-all': link === undefined })
       }
-      submit={async () => {
+      submit={async (_, header) => {
         if (link === undefined)
-          await api.DELETE('/v1/tenants/{tenant}/portal-links', { params: { path: { tenant } } })
+          await api.DELETE('/v1/tenants/{tenant}/portal-links', { params: { path: { tenant }, header } })
         else
-          await api.DELETE('/v1/tenants/{tenant}/portal-links/{link}', { params: { path: { tenant, link } } })
+          await api.DELETE('/v1/tenants/{tenant}/portal-links/{link}', {
+            params: { path: { tenant, link }, header },
+          })
       }}
       success="Revoked"
     />

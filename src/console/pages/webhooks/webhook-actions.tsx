@@ -12,7 +12,7 @@ import { Code } from '../../ui/values.tsx'
 import { TestResult } from '../../webhooks/test-result.tsx'
 import { pipeJson } from '../definitions/definition-actions.tsx'
 import { applyTexts, Fields, flagsOf, type Texts, textsOf } from '../definitions/definition-form.tsx'
-import { BASIC_FIELDS, FIELD_GROUPS, WEBHOOK_FIELDS } from './webhook-fields.ts'
+import { BASIC_FIELDS, FIELD_GROUPS, secretUrlField, WEBHOOK_FIELDS } from './webhook-fields.ts'
 
 const REDACTED = '[redacted]'
 const PUBLIC_HEADER = /^(?:accept|content-type|origin|user-agent)$/i
@@ -20,7 +20,12 @@ const PUBLIC_HEADER = /^(?:accept|content-type|origin|user-agent)$/i
 /** The button that creates a webhook, or edits `saved`. */
 export function SaveWebhook({ saved }: { readonly saved?: Saved<Webhook> }) {
   const { id = '', state: _, secrets = [], ...before } = saved?.definition ?? ({} as Partial<Webhook>)
-  const build = (texts: Texts) => applyTexts<NewWebhook>(WEBHOOK_FIELDS, texts, before)
+  const { url = '' } = before
+  // Like a password, a URL with a stored secret starts as an empty field.
+  const isUrlSecret = url.includes(REDACTED)
+  const rows = isUrlSecret ? BASIC_FIELDS.with(0, [secretUrlField(url)]) : BASIC_FIELDS
+  const build = (texts: Texts) =>
+    applyTexts<NewWebhook>(WEBHOOK_FIELDS, { ...texts, url: texts['url'] || url }, before)
   return (
     <Action<Texts, { data: Webhook }>
       {...(saved
@@ -28,11 +33,11 @@ export function SaveWebhook({ saved }: { readonly saved?: Saved<Webhook> }) {
         : { label: 'Create webhook', variant: 'primary' })}
       isWide
       permission={saved ? ['alter', 'webhook', id] : ['alter', 'webhook']}
-      initial={{ id, ...textsOf(WEBHOOK_FIELDS, before) }}
+      initial={{ id, ...textsOf(WEBHOOK_FIELDS, before), ...(isUrlSecret && { url: '' }) }}
       fields={(form) => (
         <>
           {!saved && <TextField label="Name" required {...form.bind('id')} />}
-          <Fields rows={BASIC_FIELDS} form={form} />
+          <Fields rows={rows} form={form} />
           {Object.entries(FIELD_GROUPS).map(([summary, rows]) => (
             <Fields key={summary} summary={summary} rows={rows} form={form} />
           ))}

@@ -1,6 +1,7 @@
 import { NAME_LIST } from '../../lib/name-list.ts'
 import {
   DURATION,
+  type Field,
   type FieldRows,
   JSON_VALUE,
   listOf,
@@ -46,6 +47,16 @@ export const BASIC_FIELDS: FieldRows = [
     },
   ],
 ]
+
+/** Returns the URL field of a webhook whose path or query the API does not return. */
+export function secretUrlField(url: string): Field {
+  return {
+    path: 'url',
+    label: 'URL',
+    placeholder: `Unchanged: ${new URL(url).origin}/…`,
+    hint: 'The path and query are hidden, because they can hold a token. To change them, enter the whole URL.',
+  }
+}
 
 /** The other webhook fields, by heading. */
 export const FIELD_GROUPS: Readonly<Record<string, FieldRows>> = {
