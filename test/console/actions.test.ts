@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import type { LeasedJobs } from '../../sdk/javascript/src/generated/paths.ts'
+import type { Config, LeasedJobs } from '../../sdk/javascript/src/generated/paths.ts'
 import { BUILT_IN_SERVICES } from '../../src/broker/service-host/hosted-services.ts'
 import { passwordOf } from '../support/brokers/multi-auth-broker.ts'
 import { checkCommandSyntax } from '../support/browser/check-command-syntax.ts'
@@ -325,4 +325,36 @@ test('retries only the failed jobs of one message', async () => {
   expect((await read('queues/-mail/jobs?state=waiting'))['jobs']).toMatchObject(
     Array(2).fill({ payload: 'card declined' }),
   )
+})
+
+test('a change of retention says how many records it deletes, and needs a confirmation', async () => {
+  await api.call('POST', '/v1/topics', { name: 'ledger', configs: { 'retention.ms': '-1' } })
+  const timestamp = Date.now() - 10 * 86_400_000
+  await api.call('POST', '/v1/topics/ledger/records', Array(100).fill({ value: 'v', timestamp }))
+  const retention = async () =>
+    ((await read('configs/topic/ledger'))['configs'] as Config[]).find(({ name }) => name === 'retention.ms')!
+      .value
+  const ui = await openPage('topics/ledger')
+  await ui.click('Configuration')
+  const row = ui.page.getByRole('row').filter({ has: ui.page.getByText('retention.ms', { exact: true }) })
+  await ui.act('Edit', { Value: '30D' }, row)
+  expect(await retention()).toBe('2592000000')
+
+  await row.getByRole('button', { name: 'Reset' }).click()
+  await expectRejection(ui, 'Confirm the deletion')
+  await ui.see('resetting retention.ms deletes up to 100 records of topic ledger', ui.dialog)
+  await ui.click('Cancel')
+
+  await row.getByRole('button', { name: 'Edit' }).click()
+  for (const value of ['40', '30']) {
+    // The confirmation of one value does not apply to the next.
+    await ui.fill({ Value: value })
+    await expectRejection(ui, 'Confirm the deletion')
+    await ui.see(`retention.ms=${value} (${value}ms) deletes up to 100 records`, ui.dialog)
+    await ui.dialog.getByLabel('Delete these records').check()
+  }
+  expect(await retention()).toBe('2592000000')
+  await ui.dialog.locator('[type=submit]').click()
+  await ui.see('Config saved')
+  expect(await retention()).toBe('30')
 })

@@ -9,9 +9,11 @@ import {
   formatResource,
   overrideWarnings,
 } from '../../kafka-client/admin/config-admin.ts'
+import { estimateRetentionLoss } from '../../kafka-client/admin/retention-loss.ts'
 import { CliError, EXIT_NOT_FOUND, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
+import { confirm } from '../common/io/confirm.ts'
 import { checkBrokerExists } from '../common/names/name-arguments.ts'
 import { splitPair } from '../common/option-parsers.ts'
 
@@ -60,6 +62,13 @@ function unknownConfigError(resource: ConfigResource, entry: string): CliError {
   )
 }
 
+interface ChangeOptions {
+  readonly dryRun?: boolean
+  readonly yes?: boolean
+}
+
+export const YES_HELP = 'apply a change of retention that deletes records without a confirmation prompt'
+
 /**
  * Atomically applies the changes of `config set`, `config unset` or `topic alter` to one resource. Reports
  * configs that cannot be unset because they have no override.
@@ -68,14 +77,21 @@ export async function applyConfigChanges(
   session: CliSession,
   resource: ConfigResource,
   requested: ConfigChanges,
-  options: { dryRun?: boolean },
+  options: ChangeOptions,
 ): Promise<void> {
   const { io, json, output, cluster } = session
   const dryRun = options.dryRun === true
   checkResource(session, resource)
   const notSet = await findAlreadyUnset(session, resource, requested)
   const changes = new Map([...requested].filter(([name]) => !notSet.includes(name)))
-  if (changes.size > 0) await alterConfigs(cluster, resource, changes, { validateOnly: dryRun })
+  if (changes.size > 0) await alterConfigs(cluster, resource, changes, { validateOnly: true })
+  const deletion = await estimateRetentionLoss(cluster, resource, changes)
+  const mustConfirm = deletion !== null && !dryRun && options.yes !== true
+  if (mustConfirm && !io.isInteractive)
+    throw new CliError(`${deletion.description}, so nothing was changed: pass --yes to confirm`)
+  if (deletion !== null && (mustConfirm || !json)) io.log(deletion.description)
+  if (mustConfirm) await confirm(io, 'nothing was changed')
+  if (changes.size > 0 && !dryRun) await alterConfigs(cluster, resource, changes)
   const isForAll = resource.kind === 'broker' && resource.name === ''
   const warnings = isForAll ? await overrideWarnings(cluster, [...requested.keys()]) : []
   if (json) {
@@ -84,6 +100,7 @@ export async function applyConfigChanges(
       ...resourceToJson(resource),
       configs,
       executed: !dryRun,
+      ...(deletion && { deletion }),
       ...(warnings.length > 0 && { warnings }),
     })
   }
@@ -163,26 +180,24 @@ export function addConfigCommands(program: CliCommand): void {
     .examples('millrace config get topic orders', 'millrace config get broker 1 --all')
   command('set')
     .description('set configs atomically, without a restart')
-    .argument('<config=value...>', 'configs to set')
+    .argument('<config=value...>', 'configs to set; a duration or size may have a unit')
     .option('--dry-run', 'validate the change without applying it')
-    .kafkaAction(
-      (session, kind: ConfigKind, name: string, pairs: string[], options: { dryRun?: boolean }) => {
-        const changes = new Map(
-          pairs.map((pair) => splitPair(pair, 'invalid config argument: expected NAME=VALUE')),
-        )
-        return applyConfigChanges(session, parseResource(kind, name), changes, options)
-      },
-    )
-    .examples('millrace config set topic orders retention.ms=86400000 max.message.bytes=2000000')
+    .option('--yes', YES_HELP)
+    .kafkaAction((session, kind: ConfigKind, name: string, pairs: string[], options: ChangeOptions) => {
+      const changes = new Map(
+        pairs.map((pair) => splitPair(pair, 'invalid config argument: expected NAME=VALUE')),
+      )
+      return applyConfigChanges(session, parseResource(kind, name), changes, options)
+    })
+    .examples('millrace config set topic orders retention.ms=30d max.message.bytes=2MB')
   command('unset')
     .description('remove config overrides, restoring the defaults')
     .argument('<config...>', 'configs to reset')
     .option('--dry-run', 'validate the change without applying it')
-    .kafkaAction(
-      (session, kind: ConfigKind, name: string, entries: string[], options: { dryRun?: boolean }) => {
-        const changes = new Map(entries.map((entry) => [entry, null] as const))
-        return applyConfigChanges(session, parseResource(kind, name), changes, options)
-      },
-    )
+    .option('--yes', YES_HELP)
+    .kafkaAction((session, kind: ConfigKind, name: string, entries: string[], options: ChangeOptions) => {
+      const changes = new Map(entries.map((entry) => [entry, null] as const))
+      return applyConfigChanges(session, parseResource(kind, name), changes, options)
+    })
     .examples('millrace config unset topic orders retention.ms')
 }

@@ -1,13 +1,13 @@
 import type { BulkJobAction, BulkJobResult } from '../../../sdk/javascript/src/generated/paths.ts'
 import { type Fence, Transport } from '../../../sdk/javascript/src/transport/transport.ts'
-import { CliError, usageError } from '../common/cli-error.ts'
+import { usageError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { HttpOptions } from '../common/http/broker-http-client.ts'
 import { withLockOptions } from '../common/http/http-options.ts'
+import { confirm } from '../common/io/confirm.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
-import { splitLines } from '../common/io/split-lines.ts'
 import { jobList } from './inspect-commands.ts'
 import { type JobFilterOptions, toJobFilter, withJobFilterOptions } from './job-filter.ts'
 
@@ -55,7 +55,7 @@ async function changeMatches(context: HttpContext, action: Action, queue: string
   if (mustConfirm) {
     if (action === 'delete') await jobList(context, queue, { ...options, count: PREVIEW_JOBS })
     if (!io.isInteractive) return io.log('dry run: pass --yes to delete all selected jobs')
-    await confirm(context)
+    await confirm(io, 'no job was changed')
   }
   const total = await runSteps(
     context,
@@ -64,15 +64,6 @@ async function changeMatches(context: HttpContext, action: Action, queue: string
     name === undefined ? undefined : { name, token: token! },
   )
   await output.status(total, formatTotal(action, total))
-}
-
-async function confirm({ io }: HttpContext): Promise<void> {
-  io.log('Continue? [y/N]')
-  for await (const line of splitLines(io.input())) {
-    if (/^y(es)?$/i.test(String(line).trim())) return
-    break
-  }
-  throw new CliError('not confirmed; no job was changed')
 }
 
 function formatTotal(

@@ -6,7 +6,7 @@ import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { forEachName } from '../common/names/name-arguments.ts'
 import { collectKeyValues, collectStrings, parseCount } from '../common/option-parsers.ts'
-import { applyConfigChanges } from '../config/config-commands.ts'
+import { applyConfigChanges, YES_HELP } from '../config/config-commands.ts'
 
 /** The options of `topic alter`. */
 interface TopicAlterOptions {
@@ -14,6 +14,7 @@ interface TopicAlterOptions {
   readonly unset?: readonly string[]
   readonly append?: Readonly<Record<string, string>>
   readonly subtract?: Readonly<Record<string, string>>
+  readonly yes?: boolean
   readonly dryRun?: boolean
 }
 
@@ -94,6 +95,7 @@ export function addTopicChangeCommands(topic: CliCommand): void {
     )
     .option('--subtract <name=value>', 'remove values from a list config; repeatable', collectKeyValues)
     .option('--dry-run', 'validate the change without applying it')
+    .option('--yes', YES_HELP)
     .kafkaAction(topicAlter)
     .examples(
       'millrace topic alter orders --set retention.ms=86400000 --unset cleanup.policy',

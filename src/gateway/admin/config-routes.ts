@@ -6,6 +6,7 @@ import {
   boolean,
   enumOf,
   exactObject,
+  nonNegativeInteger,
   nullableString,
   object,
   string,
@@ -18,6 +19,7 @@ import {
   explainConfigs,
   overrideWarnings,
 } from '../../kafka-client/admin/config-admin.ts'
+import { estimateRetentionLoss } from '../../kafka-client/admin/retention-loss.ts'
 import type { Cluster } from '../../kafka-client/cluster.ts'
 import { httpProblemError } from '../http/problem.ts'
 import type { AdminContext } from './admin-route.ts'
@@ -69,18 +71,28 @@ const CHANGES = exactObject('ConfigChanges', {
   properties: {
     set: CONFIG_VALUES,
     unset: arrayOf(CONFIG_NAME, 'The configs to reset to their defaults.', { maxItems: CHANGES_MAX }),
+    dry_run: boolean('If true, validates the changes and reports their `deletion`, but applies nothing.'),
   },
   required: [],
 })
 
 const CHANGED = object('ConfigsChanged', {
-  description: 'The changes were applied.',
+  description: 'The changes were applied, unless the request was a dry run.',
   properties: {
     changed: arrayOf(CONFIG_NAME, 'The names of the configs that were set or reset.'),
     warnings: arrayOf(
       { type: 'string' },
       'For the broker `all`, the brokers that keep an override of a changed config. Omitted if there are none.',
     ),
+    deletion: object('RetentionLoss', {
+      description: 'In a dry run, what a change of retention would delete. Omitted if it deletes nothing.',
+      properties: {
+        records: nonNegativeInteger('The estimated number of records, counted in offsets.'),
+        description: string(
+          'The estimate as a sentence, which also names partitions that could not be counted.',
+        ),
+      },
+    }),
   },
   required: ['changed'],
 })
@@ -147,10 +159,16 @@ export const CONFIG_ROUTES = {
           throw httpProblemError('bad-request', `config ${config} is changed more than once`)
         changes.set(config, null)
       }
-      await alterConfigs(cluster, await resourceOf(cluster, type, name), changes)
+      const resource = await resourceOf(cluster, type, name)
+      await alterConfigs(cluster, resource, changes, { validateOnly: body.dry_run === true })
+      const deletion = body.dry_run ? await estimateRetentionLoss(cluster, resource, changes) : null
       const changed = [...changes.keys()]
       const warnings = type === 'broker' && name === 'all' ? await overrideWarnings(cluster, changed) : []
-      return jsonResponse(200, { changed, ...(warnings.length > 0 && { warnings }) })
+      return jsonResponse(200, {
+        changed,
+        ...(deletion && { deletion }),
+        ...(warnings.length > 0 && { warnings }),
+      })
     },
   }),
 }

@@ -125,7 +125,7 @@ export async function explainConfigs(cluster: Cluster, resource: ConfigResource)
   return (await requestConfigs(cluster, resource, null, true)).map((config) => {
     const entry = toConfigEntry(resource, config)
     const fallback = config.synonyms.find(({ source }) => source !== config.configSource)
-    const inherited = entry.own ? (fallback?.value ?? null) : entry.value
+    const inherited = entry.own ? synonymValue(config.name, fallback) : entry.value
     return {
       ...entry,
       inherited,
@@ -133,6 +133,13 @@ export async function explainConfigs(cluster: Cluster, resource: ConfigResource)
       documentation: config.documentation ?? '',
     }
   })
+}
+
+/** Returns the value of a synonym in the unit of the config `name`: `log.retention.hours` is one of `retention.ms`. */
+export function synonymValue(name: string, synonym?: { name: string; value: string | null }): string | null {
+  const unit = name.endsWith('.ms') && /\.([hm])(?:ours|inutes)$/.exec(synonym?.name ?? '')?.[1]
+  const value = synonym?.value ?? null
+  return unit && Number(value) > 0 ? toBaseUnit(name, `${Number(value)}${unit}`) : value
 }
 
 async function requestConfigs(

@@ -66,7 +66,11 @@ export class PartitionReader {
     return names.flatMap((name) => this.#topics.get(name) ?? [])
   }
 
-  offsets(partitions: readonly TopicPartition[], kind: 'earliest' | 'latest'): Promise<Map<string, number>> {
+  /** Returns the first or end offsets, or the first offsets at or after a Unix time, which are -1 if there is none. */
+  offsets(
+    partitions: readonly TopicPartition[],
+    kind: 'earliest' | 'latest' | number,
+  ): Promise<Map<string, number>> {
     return this.#fromLeaders(partitions, async (nodeId, chunk) => {
       const offsets = await listOffsetsOnBroker(this.cluster, nodeId, chunk, kind)
       return offsets.map(({ topic, partition, offset }) => [partitionKey(topic, partition), offset])

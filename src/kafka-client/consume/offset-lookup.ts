@@ -79,14 +79,14 @@ export function resolveOffsetRanges(
   return Promise.all([resolve({ kind: 'earliest' }), resolve({ kind: 'latest' })])
 }
 
-/** Returns the earliest or latest offsets that one broker can provide. Does not retry the other partitions. */
+/** Returns the offsets at either end or at a Unix time that one broker can provide. Does not retry the other partitions. */
 export async function listOffsetsOnBroker(
   cluster: Cluster,
   nodeId: number,
   partitions: readonly TopicPartition[],
-  kind: 'earliest' | 'latest',
+  kind: 'earliest' | 'latest' | number,
 ): Promise<PartitionOffset[]> {
-  const timestamp = timestampOf({ kind })
+  const timestamp = typeof kind === 'number' ? kind : timestampOf({ kind })
   const queries = partitions.map(({ topic, partition }) => ({ topic, partition, timestamp }))
   const { topics } = await sendListOffsets(cluster, nodeId, queries, 0)
   return topics.flatMap(({ name, partitions }) =>

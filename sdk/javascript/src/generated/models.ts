@@ -1286,6 +1286,8 @@ export type ScheduleState = {
   /** The user who last saved the definition, and with whose permissions it runs. Omitted if that client was not authenticated. */
   "owner"?: string
   "lastRun"?: Run
+  /** Why the time zone or pattern is ambiguous. The schedule runs, but you must fix that to save it again. */
+  "warning"?: string
 }
 
 /** A webhook filter condition on either a record header or a JSON path. All of its operators must match. A path condition never matches a record that is not JSON or is larger than 1 MiB. */

@@ -665,14 +665,25 @@ export type ConfigChanges = {
   }
   /** The configs to reset to their defaults. */
   "unset"?: (string)[]
+  /** If true, validates the changes and reports their `deletion`, but applies nothing. */
+  "dry_run"?: boolean
 }
 
-/** The changes were applied. */
+/** In a dry run, what a change of retention would delete. Omitted if it deletes nothing. */
+export type RetentionLoss = {
+  /** The estimated number of records, counted in offsets. */
+  "records": number
+  /** The estimate as a sentence, which also names partitions that could not be counted. */
+  "description": string
+}
+
+/** The changes were applied, unless the request was a dry run. */
 export type ConfigsChanged = {
   /** The names of the configs that were set or reset. */
   "changed": (string)[]
   /** For the broker `all`, the brokers that keep an override of a changed config. Omitted if there are none. */
   "warnings"?: (string)[]
+  "deletion"?: RetentionLoss
 }
 
 /** A consumer group. */
@@ -3399,6 +3410,8 @@ export type ScheduleState = {
   /** The user who last saved the definition, and with whose permissions it runs. Omitted if that client was not authenticated. */
   "owner"?: string
   "last_run"?: Run
+  /** Why the time zone or pattern is ambiguous. The schedule runs, but you must fix that to save it again. */
+  "warning"?: string
 }
 
 /** A schedule definition and its current state. */

@@ -1,3 +1,5 @@
+import { signal } from '@preact/signals'
+import { useEffect } from 'preact/hooks'
 import type { Config, ConfigChanges, ConfigsChanged } from '../../../../sdk/javascript/src/client.ts'
 import { toBaseUnit } from '../../../base/units.ts'
 import { api } from '../../lib/api.ts'
@@ -6,7 +8,7 @@ import type { Permission } from '../../lib/permissions.ts'
 import { parameter } from '../../lib/router.ts'
 import { useGet } from '../../lib/use-query.ts'
 import { Action } from '../../ui/action.tsx'
-import { CheckField, SelectField, TextField } from '../../ui/fields.tsx'
+import { type Binding, CheckField, SelectField, TextField } from '../../ui/fields.tsx'
 import { Properties } from '../../ui/layout.tsx'
 import { Requires } from '../../ui/requires.tsx'
 import { Badge, Notice } from '../../ui/status.tsx'
@@ -115,11 +117,45 @@ function permissionFor({ type, name }: Resource, operation: Permission[0] = 'alt
   return type === 'broker' ? [operation, 'cluster'] : [operation, type, name]
 }
 
-function change({ type, name, pathName = name }: Resource, isForAll: boolean, body: ConfigChanges) {
-  return api.POST('/v1/configs/{type}/{name}', {
-    params: { path: { type, name: isForAll ? 'all' : pathName } },
-    body,
-  })
+/** The values of a config form. `confirmed` identifies the change whose deletion the user has accepted. */
+interface ChangeValues {
+  readonly isForAll: boolean
+  readonly confirmed: string
+}
+
+/** The deletion that the change in the open dialog would cause. A submission sets it. */
+const deletion = signal<{ readonly change: string; readonly description: string } | null>(null)
+
+/** Applies a change. If it deletes records, the first submission only shows how many, and asks for a confirmation. */
+async function change({ type, name, pathName = name }: Resource, values: ChangeValues, body: ConfigChanges) {
+  const params = { path: { type, name: values.isForAll ? 'all' : pathName } }
+  const key = JSON.stringify([params, body])
+  if (values.confirmed !== key) {
+    const { data } = await api.POST('/v1/configs/{type}/{name}', { params, body: { ...body, dry_run: true } })
+    deletion.value = data.deletion ? { change: key, description: data.deletion.description } : null
+    if (data.deletion) throw new Error('Nothing was changed. Confirm the deletion to continue.')
+  }
+  return api.POST('/v1/configs/{type}/{name}', { params, body })
+}
+
+function ConfirmDeletion({ value, onChange }: Binding<string>) {
+  useEffect(
+    () => () => {
+      deletion.value = null
+    },
+    [],
+  )
+  if (deletion.value === null) return null
+  const { change, description } = deletion.value
+  return (
+    <Notice tone="warning" title={description}>
+      <CheckField
+        label="Delete these records"
+        value={value === change}
+        onChange={(isOn) => onChange(isOn ? change : '')}
+      />
+    </Notice>
+  )
 }
 
 /** Names the brokers for which a cluster-wide change has no effect. */
@@ -143,7 +179,7 @@ function EditConfig({ config, ...resource }: ConfigProps) {
       disabledReason={
         config.read_only ? 'Set this option in the configuration file, and restart the broker.' : null
       }
-      initial={{ value: config.value ?? '', isForAll: isClusterWide(resource, config) }}
+      initial={{ value: config.value ?? '', isForAll: isClusterWide(resource, config), confirmed: '' }}
       fields={({ bind }) => (
         <>
           {config.type === 'boolean' ? (
@@ -159,6 +195,7 @@ function EditConfig({ config, ...resource }: ConfigProps) {
           {resource.type === 'broker' && !config.overridden && (
             <CheckField label="Apply to all brokers" {...bind('isForAll')} />
           )}
+          <ConfirmDeletion {...bind('confirmed')} />
         </>
       )}
       command={({ value, isForAll }) =>
@@ -168,9 +205,7 @@ function EditConfig({ config, ...resource }: ConfigProps) {
           `${name}=${sensitive ? 'SECRET' : toBaseUnit(name, value)}`,
         ])
       }
-      submit={({ value, isForAll }) =>
-        change(resource, isForAll, { set: { [name]: toBaseUnit(name, value) } })
-      }
+      submit={(values) => change(resource, values, { set: { [name]: toBaseUnit(name, values.value) } })}
       success="Config saved"
       result={overrideNotices}
     />
@@ -196,7 +231,9 @@ function ResetConfig({ config, ...resource }: ConfigProps) {
       command={() =>
         cliCommand('config unset', [resource.type, isForAll ? 'all' : resource.name, config.name])
       }
-      submit={() => change(resource, isForAll, { unset: [config.name] })}
+      initial={{ isForAll, confirmed: '' }}
+      fields={({ bind }) => <ConfirmDeletion {...bind('confirmed')} />}
+      submit={(values) => change(resource, values, { unset: [config.name] })}
       success="Config reset"
       result={overrideNotices}
     />
