@@ -9,6 +9,15 @@ export const TIMESTAMP_PATTERN = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d{1,9})?(
  * invalid.
  */
 export function parseRfc3339(text: string | undefined): number | null {
-  const ms = TIMESTAMP_PATTERN.test(text ?? '') ? Date.parse(text!) : Number.NaN
-  return Number.isNaN(ms) ? null : ms
+  return TIMESTAMP_PATTERN.test(text ?? '') ? parseDateTime(text!) : null
+}
+
+/**
+ * Parses an ISO 8601 date or time, whose form the caller has checked, into epoch ms. Returns null if it does not exist.
+ * `Date.parse` alone would roll February 30 over into March.
+ */
+export function parseDateTime(text: string): number | null {
+  const ms = Date.parse(text)
+  const isReal = new Date(text.slice(0, 10)).getUTCDate() === Number(text.slice(8, 10))
+  return isReal && !Number.isNaN(ms) ? ms : null
 }

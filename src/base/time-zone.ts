@@ -175,6 +175,31 @@ export function isTimeZone(name: string): boolean {
   return tryOrNull(() => formatterOf(name)) !== null
 }
 
+/** The zones that users mean by an abbreviation. ICU picks one of them, or another: AST is Alaska, and BST is Bangladesh. */
+const ABBREVIATIONS: Readonly<Record<string, string>> = {
+  AST: 'America/Halifax, Asia/Riyadh or America/Anchorage',
+  BST: 'Europe/London or Asia/Dhaka',
+  CST: 'America/Chicago or Asia/Shanghai',
+  EST: 'America/New_York or America/Panama (no daylight saving time)',
+  IST: 'Asia/Kolkata, Europe/Dublin or Asia/Jerusalem',
+  MST: 'America/Denver or America/Phoenix (no daylight saving time)',
+  PST: 'America/Los_Angeles or Asia/Manila',
+}
+/** Matches an abbreviation, except those that are also IANA names with one meaning. */
+const ABBREVIATION = /^(?!GMT|UCT|[CEMW]ET|HST)[A-Z]{2}T$/i
+
+/**
+ * Returns an error message if `name` is an ambiguous abbreviation such as BST, and otherwise null. Call it for new
+ * input: `isTimeZone` accepts these names, because stored definitions keep their meaning.
+ */
+export function ambiguousZoneError(name: string | undefined): string | null {
+  if (name === undefined || !ABBREVIATION.test(name) || !isTimeZone(name)) return null
+  const readings =
+    ABBREVIATIONS[name.toUpperCase()] ??
+    `${formatterOf(name).resolvedOptions().timeZone} or another zone with that abbreviation`
+  return `the time zone ${name} is ambiguous: it could mean ${readings}; use the IANA name`
+}
+
 /** Loads ICU's list of locales, which is most of the cost of the first time zone that a process uses. */
 export function loadLocales(): void {
   Intl.DateTimeFormat.supportedLocalesOf('en-US')

@@ -2,11 +2,14 @@ import { readFileSync } from 'node:fs'
 import type { Command, Option } from 'commander'
 import { describe, expect, it } from 'vitest'
 import { FakeIo } from '../../test/support/fakes/fake-cli-io.ts'
+import { parseRfc3339 } from '../base/rfc3339.ts'
+import { TimeZone } from '../base/time-zone.ts'
 import { formatValidationError } from '../gateway/http/request-validation.ts'
 import { compileSchema } from '../gateway/http/validator-compiler.ts'
 import { CommandRunner } from './common/command-runner.ts'
 import { parseDurationOption, parsePosition } from './common/time-arguments.ts'
 import { buildProgram } from './program.ts'
+import { parseZonedTime } from './schedule/schedule-options.ts'
 
 const MONTHS = '1M could mean minutes (1m) or months (30d)'
 
@@ -73,4 +76,23 @@ it('validates every duration field of the HTTP API alike, and stores it in one u
     expect(validate({ field: '1M' })).toBe(false)
     expect(formatValidationError(validate.errors as never, 'body')).toContain(MONTHS)
   }
+})
+
+describe('times', () => {
+  const berlin = new TimeZone('Europe/Berlin')
+
+  it('are rejected if the day does not exist, or the zone is an abbreviation', () => {
+    expect(parseRfc3339('2027-02-30T00:00:00Z')).toBeNull()
+    expect(() => parseZonedTime('2027-04-31', berlin, '--from')).toThrow('expected a time')
+    for (const text of ['2027-02-29', '2027-01-05 12:00 CST'])
+      expect(() => parsePosition(text, 0)).toThrow('invalid --from')
+    expect(parseRfc3339('2028-02-29T23:00:00-05:00')).toBe(Date.UTC(2028, 2, 1, 4))
+  })
+
+  it('are rejected with both readings if a clock change skips or repeats them', () => {
+    const parse = (text: string) => parseZonedTime(text, berlin, '--from')
+    expect(() => parse('2027-10-31T02:30')).toThrow('2027-10-31T00:30:00.000Z or 2027-10-31T01:30:00.000Z')
+    expect(() => parse('2027-03-28T02:30')).toThrow('2027-03-28T01:30:00.000Z or 2027-03-28T00:30:00.000Z')
+    expect(parse('2027-03-28T03:00:00.250')).toBe(Date.parse('2027-03-28T01:00:00.250Z'))
+  })
 })

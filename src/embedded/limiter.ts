@@ -15,6 +15,7 @@ import {
 } from '../base/rate/limit-definition.ts'
 import type { LimitResult } from '../base/rate/meter.ts'
 import { SteadyClock } from '../base/rate/steady-clock.ts'
+import { ambiguousZoneError } from '../base/time-zone.ts'
 
 /** An in-process rate limiter. It needs no broker and keeps usage in memory only. */
 export class Limiter {
@@ -96,7 +97,10 @@ export function createLimiter(
   definition: LimitDefinition,
   environment: Environment = systemEnvironment,
 ): Limiter {
-  const error = validateFields(definition, LIMIT_FIELDS) ?? validateLimitDefinition(definition)
+  const error =
+    validateFields(definition, LIMIT_FIELDS) ??
+    validateLimitDefinition(definition) ??
+    ambiguousZoneError(definition.zone)
   if (error !== null) throw new OptionsError([error])
   return new Limiter(definition, environment)
 }

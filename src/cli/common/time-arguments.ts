@@ -1,7 +1,12 @@
 import { tryOrNull } from '../../base/errors.ts'
+import { parseDateTime } from '../../base/rfc3339.ts'
 import { expectedDuration, parseDuration, readDurationMs } from '../../base/units.ts'
 import type { StartPosition } from '../../kafka-client/topic-partition.ts'
 import { usageError } from './cli-error.ts'
+
+/** A date with an optional time and UTC offset. `Date.parse` would also guess the meaning of CST and other words. */
+const ISO_TIME =
+  /^\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?)? ?(?:Z|UTC|GMT|[+-]\d\d(?::?\d\d)?)?$/i
 
 /** Formats a duration for display: `350ms`, `12.3s`, `4m05s`, `3h20m`, `2d4h`. */
 export function formatDuration(durationMs: number): string {
@@ -32,10 +37,8 @@ export function parsePosition(input: string, nowMs: number, option = '--from'): 
   if (/^@\d{1,15}$/.test(text)) return { kind: 'timestamp', timestampMs: parseUnixTimeMs(text.slice(1)) }
   const agoMs = parseAgo(text, option)
   if (agoMs !== null) return { kind: 'timestamp', timestampMs: Math.max(0, nowMs - agoMs) }
-  if (/^\d{4}-\d{2}-\d{2}/.test(text)) {
-    const timestampMs = Date.parse(text)
-    if (!Number.isNaN(timestampMs)) return { kind: 'timestamp', timestampMs }
-  }
+  const timestampMs = ISO_TIME.test(text) ? parseDateTime(text) : null
+  if (timestampMs !== null) return { kind: 'timestamp', timestampMs }
   throw usageError(
     `invalid ${option} '${input}': expected beginning, end, an offset, -5 (5 before the end), a duration ago (1h), a time (2026-01-31T12:00:00Z) or @MILLISECONDS`,
   )

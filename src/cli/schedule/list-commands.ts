@@ -31,6 +31,7 @@ async function scheduleList(context: HttpContext, { prefix, count }: ListOptions
       { title: 'NEXT', value: formatNextRun },
     ],
   })
+  for (const { id, state } of items) if (state.warning) output.info(`warning: ${id}: ${state.warning}`)
 }
 
 /** Implements `schedule describe`: prints the definition and state of schedules. */

@@ -1,3 +1,4 @@
+import { parseDateTime } from '../../base/rfc3339.ts'
 import type { TimeZone } from '../../base/time-zone.ts'
 import { DIALECT_NAMES, type DialectName } from '../../extensions/scheduler/cron/dialect.ts'
 import { parseSchedule, type ScheduleSettings } from '../../extensions/scheduler/cron/parse-schedule.ts'
@@ -11,7 +12,7 @@ import { TimeZoneCache } from '../../extensions/scheduler/cron/time-zone-cache.t
 import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { collectStrings, parseCount } from '../common/option-parsers.ts'
-import { parseDurationOption } from '../common/time-arguments.ts'
+import { formatTimestamp, parseDurationOption } from '../common/time-arguments.ts'
 
 /** Command-line options that, together with the cron pattern, determine when a schedule runs. */
 export interface ScheduleTimingOptions {
@@ -81,17 +82,30 @@ export function scheduleFromOptions(pattern: string, options: ScheduleTimingOpti
   return parseOrThrow(pattern, { ...settings, jitterMs, exclude, limit, startMs, endMs }, zones)
 }
 
+const DAY_S = 86_400
+
 /**
  * Parses an ISO 8601 date or time into Unix milliseconds. A value without a UTC offset is local time in
  * `zone`.
  */
 export function parseZonedTime(text: string, zone: TimeZone, option: string): number {
   const [, date, time = 'T00:00', offset] =
-    /^(\d{4}-\d\d-\d\d)([T ]\d\d:\d\d(?::\d\d(?:\.\d{1,3})?)?)?(Z|[+-]\d\d:\d\d)?$/.exec(text) ?? []
-  const ms = Date.parse(`${date}${time.replace(' ', 'T')}${offset ?? 'Z'}`)
-  if (Number.isNaN(ms))
+    /^(\d{4}-\d\d-\d\d)([T ]\d\d:\d\d(?::\d\d(?:\.\d{1,3})?)?)? ?(Z|[+-]\d\d:\d\d)?$/.exec(text) ?? []
+  const ms = parseDateTime(`${date}${time.replace(' ', 'T')}${offset ?? 'Z'}`)
+  if (ms === null)
     throw usageError(`invalid ${option} '${text}': expected a time such as 2026-03-28 or 2026-03-28T12:00Z`)
-  return offset === undefined ? zone.toEarliestUtc(Math.floor(ms / 1_000)) * 1_000 : ms
+  if (offset !== undefined) return ms
+  const localS = Math.floor(ms / 1_000)
+  if (text === date) return zone.toEarliestUtc(localS) * 1_000
+  // The offsets of the day before and the day after differ around a clock change, which skips or repeats times.
+  const readings = [
+    ...new Set([-DAY_S, DAY_S].map((shiftS) => ms - zone.periodAt(localS + shiftS).offsetS * 1_000)),
+  ]
+  const valid = readings.filter((atMs) => zone.toLocal(Math.floor(atMs / 1_000)) === localS)
+  if (valid.length === 1) return valid[0]!
+  throw usageError(
+    `invalid ${option} '${text}': the clocks in ${zone.name} change then, so it could mean ${readings.map(formatTimestamp).join(' or ')}`,
+  )
 }
 
 function parseOrThrow(pattern: string, settings: ScheduleSettings, zones: TimeZoneCache): ParsedSchedule {

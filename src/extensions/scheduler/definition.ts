@@ -22,7 +22,7 @@ import {
 } from '../jobs/queue-settings.ts'
 import { DIALECT_NAMES } from './cron/dialect.ts'
 import { nextRun } from './cron/next-run.ts'
-import { parseSchedule } from './cron/parse-schedule.ts'
+import { findAmbiguity, parseSchedule, type ScheduleSettings } from './cron/parse-schedule.ts'
 import { DST_MODES, type ParsedSchedule } from './cron/parsed-schedule.ts'
 import { ScheduleError } from './cron/schedule-error.ts'
 import type { TimeZoneCache } from './cron/time-zone-cache.ts'
@@ -215,7 +215,12 @@ export function validateSchedule(
   for (const [name, text] of Object.entries(times))
     if (text !== undefined && parseRfc3339(text) === null)
       return new ScheduleError(`${name} must ${TIMESTAMP_REQUIREMENT}, got ${text}`)
-  const schedule = parse(id, definition, parseRfc3339(definition.end) ?? undefined, definition.limit, zones)
+  const schedule = parse(
+    id,
+    definition,
+    { endMs: parseRfc3339(definition.end) ?? undefined, limit: definition.limit },
+    zones,
+  )
   if (schedule instanceof ScheduleError) return schedule
   if (definition.depends_on !== undefined && schedule.timetable.kind !== 'manual')
     return new ScheduleError(
@@ -241,12 +246,20 @@ export function parseStoredSchedule(
   { id, definition, endMs }: NamedSchedule,
   zones: TimeZoneCache,
 ): ParsedSchedule {
-  // A stored pattern keeps its meaning, even if it would be rejected as ambiguous today.
-  const schedule = parse(id, { dialect: 'millrace', ...definition }, endMs ?? undefined, undefined, zones)
+  const schedule = parse(id, definition, { endMs: endMs ?? undefined, isStored: true }, zones)
   // Time zones are occasionally renamed or removed. A schedule that no longer parses does not run.
   return schedule instanceof ScheduleError
     ? (parseSchedule('@manually', {}, zones) as ParsedSchedule)
     : schedule
+}
+
+/** Returns the warning for a stored schedule that would be rejected as ambiguous today, or null. */
+export function scheduleWarning({
+  id,
+  definition: { pattern, dialect, zone, exclude },
+}: NamedSchedule): string | null {
+  const ambiguity = findAmbiguity(pattern, { name: id, dialect, zone, exclude })
+  return ambiguity && `the schedule runs as before, but ${ambiguity}`
 }
 
 /** Returns whether two schedules agree in every setting that affects their run times. */
@@ -269,12 +282,12 @@ export function nextRuns(schedule: ParsedSchedule, afterMs: number, count: numbe
 function parse(
   id: string,
   { pattern, dialect, zone, dst, jitter_ms: jitterMs, exclude, start }: ScheduleDefinition,
-  endMs: number | undefined,
-  limit: number | undefined,
+  others: Pick<ScheduleSettings, 'endMs' | 'limit' | 'isStored'>,
   zones: TimeZoneCache,
 ): ParsedSchedule | ScheduleError {
-  const startMs = parseRfc3339(start) ?? undefined
-  const settings = { name: id, dialect, zone, dst, jitterMs, exclude, startMs, endMs, limit }
+  // The first release accepted a start such as February 30.
+  const startMs = start === undefined ? undefined : Date.parse(start)
+  const settings = { name: id, dialect, zone, dst, jitterMs, exclude, startMs, ...others }
   return parseSchedule(pattern, settings, zones)
 }
 

@@ -2,6 +2,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { tryOrNull } from '../../base/errors.ts'
 import type { TlsIdentity } from '../../base/http-sender.ts'
 import { LIMIT_FIELDS, validateFields, validateLimitDefinition } from '../../base/rate/limit-definition.ts'
+import { ambiguousZoneError } from '../../base/time-zone.ts'
 import { validateTopicName } from '../../model/formats/topic-name.ts'
 import { webhookDeadLetterTopic } from './dead-letter-topic.ts'
 import { ORDERINGS, PARKED_POLICIES, type WebhookDefinition } from './definition.ts'
@@ -120,7 +121,8 @@ function validateSigning(
 /** Returns an error message if a webhook's `rate_limit` is invalid, and otherwise null. */
 function validateWebhookRateLimit({ rate_limit: rate }: WebhookDefinition): string | null {
   if (rate === undefined) return null
-  const error = validateFields(rate, LIMIT_FIELDS) ?? validateLimitDefinition(rate)
+  const error =
+    validateFields(rate, LIMIT_FIELDS) ?? validateLimitDefinition(rate) ?? ambiguousZoneError(rate.zone)
   return error === null ? null : `rate_limit: ${error}`
 }
 

@@ -3,6 +3,7 @@
  * value of a read-only broker config that is returned only when it is requested by name.
  */
 
+import { ambiguousZoneError } from '../../base/time-zone.ts'
 import type { ResourceType } from '../security/access-control.ts'
 import type { BackupStatus } from './backup-status.ts'
 import type { OutboxJson } from './outbox-health.ts'
@@ -37,6 +38,19 @@ export interface ResourceCondition extends Omit<HealthWarning, 'message'> {
 export interface ResourceWarning {
   readonly condition: ResourceCondition
   readonly name: string
+}
+
+/** Returns the warning for a definition that an earlier release stored with a time zone such as BST, or null. */
+export function ambiguousZoneWarning(
+  type: ResourceType,
+  name: string,
+  zone: string | undefined,
+): ResourceWarning | null {
+  if (ambiguousZoneError(zone) === null) return null
+  const label = `${type} definitions whose time zone is an ambiguous abbreviation`
+  const nextStep =
+    'They work as before. Set a time zone such as Europe/London: BST, for example, means Bangladesh.'
+  return { condition: { kind: `${type}-zone-ambiguous`, type, label, nextStep }, name }
 }
 
 /** Returns whether the client that requested a health report may describe a resource. */

@@ -1,3 +1,4 @@
+import { parseDateTime } from '../../base/rfc3339.ts'
 import { readDurationMs } from '../../base/units.ts'
 
 /** The header that sets the absolute delivery time of a record in a delay topic. */
@@ -43,11 +44,8 @@ export function parseDeliverAtMs(text: string): number | null {
   const match = DATE_TIME.exec(text)
   if (match === null) return null
   const [, date, time, fraction = '', zone] = match
-  const midnightMs = Date.parse(`${date}T00:00:00Z`)
-  const ms = Date.parse(`${date}T${time}${zone!.toUpperCase()}`)
-  // `Date.parse` would roll February 30 over into March.
-  if (Number.isNaN(ms) || new Date(midnightMs).toISOString().slice(0, 10) !== date) return null
-  return nullIfOutOfRange(ms + fractionMs(fraction))
+  const ms = parseDateTime(`${date}T${time}${zone!.toUpperCase()}`)
+  return ms === null ? null : nullIfOutOfRange(ms + fractionMs(fraction))
 }
 
 /**

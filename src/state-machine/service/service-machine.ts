@@ -438,7 +438,7 @@ export interface StatusCapability {
    * Lists the resources that `millrace cluster health` warns about. Iteration may span several event loop iterations.
    * Yield null for a resource without a warning, to let other work run.
    */
-  healthWarnings?(nowMs: number): Iterable<ResourceWarning | null>
+  healthWarnings?(nowMs: number, partition: number): Iterable<ResourceWarning | null>
   /** Lists the topics that definitions name for their dead letters, so that the default retention spares them. */
   deadLetterTopics?(): Iterable<NamedDeadLetterTopic>
 }

@@ -128,6 +128,11 @@ function Diagnosis({ schedule, runs }: HistoryProps) {
           {blockedReason}
         </Notice>
       )}
+      {schedule.state.warning && (
+        <Notice tone="warning" title="The schedule is ambiguous">
+          {schedule.state.warning}
+        </Notice>
+      )}
       {lastRun && scheduleStatus(schedule)[0] === 'Failing' && (
         <Notice tone="bad" title={lastRun.ended_at ? 'The last run failed' : 'An attempt failed'}>
           <p class="mono">{lastRun.error?.slice(0, 300)}</p>

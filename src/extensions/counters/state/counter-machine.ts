@@ -1,6 +1,7 @@
 import { addTo, chunksOf } from '../../../base/collections.ts'
 import type { Int64 } from '../../../base/int64.ts'
 import { type MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
+import { ambiguousZoneWarning } from '../../../model/broker/health-report.ts'
 import { idFloorForTerm } from '../../../raft/model/unsafe-recovery-term-gap.ts'
 import type { SourceTopic } from '../../../state-machine/service/input/source-topics.ts'
 import { unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
@@ -363,6 +364,11 @@ export class CounterMachine
     if (partition !== 0) return
     for (const [name, { settings }] of this.#namespaces.entries())
       if (settings !== null) yield [`${name} (ttl)`, expiryDenial(name, settings, denialOf)]
+  }
+
+  *healthWarnings(_nowMs: number, partition: number) {
+    for (const [name, { settings }] of partition === 0 ? this.#namespaces.entries() : [])
+      yield ambiguousZoneWarning('counter', name, settings?.config.zone)
   }
 
   *checkpoint(): Generator<CounterEvent, void, undefined> {

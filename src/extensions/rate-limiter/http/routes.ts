@@ -1,3 +1,4 @@
+import { ambiguousZoneError } from '../../../base/time-zone.ts'
 import { parseVersionCondition } from '../../../endpoint/conditional-requests.ts'
 import { bindRoutes, defineRoute, resourceAccess } from '../../../endpoint/define-route.ts'
 import { failWith } from '../../../endpoint/http-problem.ts'
@@ -129,7 +130,8 @@ const crud = defineCrudRoutes('/v1/limits/:name', {
     return { json: stateBody(state), version: ruleVersion(state.rule), ownership }
   },
   async save(request, port, kept) {
-    const rule = parseLimitRule(request.parameters.name, request.body)
+    const rule =
+      ambiguousZoneError(request.body.zone) ?? parseLimitRule(request.parameters.name, request.body)
     if (typeof rule === 'string') failWith(limiterProblem('bad-request', rule))
     const { domain } = request.query
     const owner = kept ? kept.owner : port.authorize(request, limitOwnerPermissions(domain, rule))

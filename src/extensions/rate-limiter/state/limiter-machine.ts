@@ -4,6 +4,7 @@ import { PageCollector, type PageRequest } from '../../../base/page-collector.ts
 import type { StoredRow } from '../../../base/rate/keyed-limit.ts'
 import { SteadyClock } from '../../../base/rate/steady-clock.ts'
 import { type VersionCondition, validateVersionCondition } from '../../../endpoint/version-condition.ts'
+import { ambiguousZoneWarning } from '../../../model/broker/health-report.ts'
 import type { Owner } from '../../../model/security/owner.ts'
 import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
 import {
@@ -601,6 +602,12 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
     for (const [domain, limits] of this.#domains.entries())
       for (const [name, { owner, rule }] of this.partitioning.isHome(domain) ? limits.entries() : [])
         yield [`${domain}/${name}`, denialOf(owner, rule, () => limitOwnerPermissions(domain, rule))]
+  }
+
+  *healthWarnings() {
+    for (const [domain, limits] of this.#domains.entries())
+      for (const [, { rule }] of this.partitioning.isHome(domain) ? limits.entries() : [])
+        yield ambiguousZoneWarning('limit', domain, rule.zone)
   }
 
   *samples(metric: string): Generator<ServiceSample, void, undefined> {

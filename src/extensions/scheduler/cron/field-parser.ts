@@ -14,6 +14,23 @@ function sizeOf({ first, last }: CronFieldSpec): number {
   return last - first + 1
 }
 
+/** Returns ranges that select the same values as one that wraps around: `22-23/3,1-4/3` for `22-4/3`. */
+function unwrapRange(
+  spec: CronFieldSpec,
+  [first, last]: readonly [number, number],
+  text: string,
+  step?: string,
+): string {
+  const end = spec === WEEKDAY_FIELD ? 6 : spec.last
+  const increment = Number(step) || 1
+  const restart = first + Math.ceil((end + 1 - first) / increment) * increment - (end + 1 - spec.first)
+  const spell = (value: number) => (/^\d/.test(text) ? value : (spec.names?.[value - spec.first] ?? value))
+  return [[first, end] as const, [restart, last] as const]
+    .filter(([from, to]) => from <= to)
+    .map(([from, to]) => `${spell(from)}-${spell(to)}${step === undefined ? '' : `/${step}`}`)
+    .join()
+}
+
 /** Splits a token at `separator`, tracking the position of each piece. */
 export function splitToken({ text, position }: CronToken, separator: string): CronToken[] {
   let next = position
@@ -81,6 +98,13 @@ export class CronFieldParser {
     if (rest.length > 0) this.addError(rest[0]!.position, 'a cron range can have only one /step')
     const isHashed = /^H|~/.test(range!.text)
     const [first, last] = this.#parseRange(spec, range!, step !== undefined && !isHashed)
+    if (first > last) {
+      const advice =
+        isHashed || spec === YEAR_FIELD
+          ? 'its start must not be after its end'
+          : `write ${unwrapRange(spec, [first, last], range!.text, step?.text)} instead`
+      this.addError(range!.position, `a cron range cannot wrap around: ${advice}`)
+    }
     const count = last - first + 1
     const parsedStep =
       step === undefined ? 1 : this.#parseStep(spec, step, range!, isHashed ? count - 1 : null)
@@ -101,7 +125,6 @@ export class CronFieldParser {
    * Returns the first and last value of `*`, `5`, `5-10`, `H`, `H(5-10)` or `5~10`. A single value with a
    * step extends to the end of the field.
    */
-  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   #parseRange(spec: CronFieldSpec, range: CronToken, hasStep: boolean): readonly [number, number] {
     const { text, position } = range
     const end = spec === WEEKDAY_FIELD ? 6 : spec.last
@@ -121,14 +144,6 @@ export class CronFieldParser {
     const named = this.parseValue(spec, to)
     const last = name === 'millrace' && spec === WEEKDAY_FIELD && named === 0 && first > 0 ? 7 : named
     if (first > last && name === 'quartz' && spec !== YEAR_FIELD) return [first, last + sizeOf(spec)]
-    if (first > last) {
-      const start = spec.names?.[0] ?? spec.first
-      const stop = spec.names?.at(-1) ?? end
-      this.addError(
-        position,
-        `a cron range cannot wrap around: write ${from!.text}-${stop},${start}-${to.text} instead`,
-      )
-    }
     return [first, last]
   }
 

@@ -75,7 +75,7 @@ describe('cron patterns', () => {
     [
       '*/90 * * * *',
       2,
-      'the step in the minute field must be from 1 to 60, got 90; use @every for longer intervals; or set the dialect to kubernetes, in which the pattern is valid',
+      'the step in the minute field must be from 1 to 60, got 90; use @every for longer intervals; or set the dialect to kubernetes, if you copied the pattern from there',
     ],
     ['0 */0 * * *', 4, 'the step in the hour field must be from 1 to 24, got 0'],
     ['1/2/3 * * * *', 4, 'a cron range can have only one /step'],
@@ -118,7 +118,7 @@ describe('cron patterns', () => {
       4,
       '@at needs an RFC 3339 time such as 2026-12-24T18:00:00+01:00, got 2026-02-30T12:00:00Z',
     ],
-    ['@every 10', 7, '@every needs a duration from 1s to 10000d, such as 90s or 1h30m, got 10'],
+    ['@every 10', 7, '@every needs a duration such as 500ms, 30s or 1h30m; 10 could mean 10s or 10ms'],
     [
       '@every 1h/2h',
       10,

@@ -1,5 +1,6 @@
-import type { TimeZone } from '../../../base/time-zone.ts'
-import { readDurationMs } from '../../../base/units.ts'
+import { parseDateTime, parseRfc3339 } from '../../../base/rfc3339.ts'
+import { ambiguousZoneError, type TimeZone } from '../../../base/time-zone.ts'
+import { exactDuration, expectedDuration, readDurationMs } from '../../../base/units.ts'
 import { DIALECTS, type DialectName } from './dialect.ts'
 import { type CronToken, splitToken } from './field-parser.ts'
 import { nextRun, runTimes } from './next-run.ts'
@@ -47,6 +48,8 @@ export interface ScheduleSettings {
   readonly endMs?: number | undefined
   /** The maximum number of runs, counted from `startMs`. */
   readonly limit?: number | undefined
+  /** Whether the schedule was accepted earlier. It keeps its meaning, even if it would be rejected as ambiguous today. */
+  readonly isStored?: boolean
 }
 
 /**
@@ -60,22 +63,24 @@ export function parseSchedule(
 ): ParsedSchedule | ScheduleError {
   const {
     name = null,
-    dialect,
+    isStored = false,
+    dialect = isStored ? 'millrace' : undefined,
     dst = DIALECTS[dialect ?? 'millrace'].dst,
     jitterMs = 0,
     startMs = 0,
     endMs = Number.POSITIVE_INFINITY,
   } = settings
-  const words = tokenize(text)
+  const words = tokenize(normalizeEvery(text))
   if (words instanceof ScheduleError) return words
-  const prefix = /^(?:CRON_TZ|TZ)=/.exec(words[0]?.text ?? '')?.[0]
-  const inlineZone = prefix === undefined ? null : stripPrefix(words.shift()!, prefix)
+  const inlineZone = takeZone(words)
   if (words.length === 0) return new ScheduleError('the cron pattern is missing', text.length)
-  const timetable = parseTimetable(words, dialect, name)
+  const timetable = parseTimetable(words, dialect, name, isStored)
   if (timetable instanceof ScheduleError) return timetable
   // Loading the time zone is the slowest step, so the pattern is validated first.
   const zone = resolveZone(inlineZone, settings.zone, zones)
   if (zone instanceof ScheduleError) return zone
+  const zoneError = isStored ? null : ambiguousZoneError(zone.name)
+  if (zoneError !== null) return new ScheduleError(zoneError, inlineZone?.position)
   if (jitterMs > 0 && name === null)
     return new ScheduleError(
       'the jitter (delay of each run) is derived from a hash of the schedule name: specify --name',
@@ -99,8 +104,36 @@ function tokenize(text: string): CronToken[] | ScheduleError {
   return words.length === 0 ? new ScheduleError('the cron pattern is missing', text.length) : words
 }
 
-function stripPrefix({ text, position }: CronToken, prefix: string): CronToken {
+/** Removes a `CRON_TZ=ZONE` prefix from `words`, and returns its zone. */
+function takeZone(words: CronToken[]): CronToken | null {
+  const prefix = /^(?:CRON_TZ|TZ)=/.exec(words[0]!.text)?.[0]
+  if (prefix === undefined) return null
+  const { text, position } = words.shift()!
   return { text: text.slice(prefix.length), position: position + prefix.length }
+}
+
+/** Returns why a stored schedule would be rejected as ambiguous today, or null. It parses only doubtful patterns. */
+export function findAmbiguity(
+  text: string,
+  { name, dialect, zone, exclude = [] }: ScheduleSettings,
+): string | null {
+  const [words, ...exclusions] = [text, ...exclude].map(tokenize).filter((each) => Array.isArray(each))
+  const zoneError = ambiguousZoneError(takeZone(words!)?.text ?? zone)
+  if (zoneError !== null || dialect !== undefined) return zoneError
+  const errors = [words!, ...exclusions].map((fields) => dialectConflict(fields, name ?? null))
+  return errors.find((error) => error !== null)?.message ?? null
+}
+
+/** Rewrites the durations of `@every` that brokers of the first release cannot read, such as `1w` to `7d`. */
+export function normalizeEvery(text: string): string {
+  const rewrite = (part: string) => {
+    const ms = readDurationMs(part)
+    return Number.isInteger(ms) && !/^([\d.]+(ms|[smhd]))+\s*$/.test(part) ? exactDuration(ms!) : part
+  }
+  return text.replace(
+    /(@every\s+)(.+)/i,
+    (_, command, rest: string) => command + rest.split('/').map(rewrite).join('/'),
+  )
 }
 
 /**
@@ -126,6 +159,7 @@ function parseTimetable(
   words: readonly CronToken[],
   dialect: DialectName | undefined,
   name: string | null,
+  isStored: boolean,
 ): Timetable | ScheduleError {
   const [first, second] = words
   const command = first!.text.toLowerCase()
@@ -142,7 +176,7 @@ function parseTimetable(
       '@every counts from the previous run in Kubernetes, but from the Unix epoch in Millrace: remove the dialect to accept that',
       first!.position,
     )
-  if (command === '@every') return parseEvery(argument)
+  if (command === '@every') return parseEvery(argument, isStored)
   if (command === '@at') return parseAt(argument)
   if (command === '@manually') return { kind: 'manual' }
   const expansion = command.startsWith('@') ? NAMED_PATTERNS[command] : undefined
@@ -165,9 +199,7 @@ function parsePattern(
   dialect: DialectName | undefined,
   name: string | null,
 ): CronPattern | ScheduleError {
-  const upper = fields.map(({ text, position }) => ({ text: toAsciiUpperCase(text), position }))
-  const parseAs = (candidate: DialectName) =>
-    CronPattern.parse(upper, defaultSeconds, DIALECTS[candidate], name)
+  const parseAs = (candidate: DialectName) => parseIn(candidate, fields, name, defaultSeconds)
   const pattern = parseAs(dialect ?? 'millrace')
   if (dialect !== undefined) return pattern
   if (pattern instanceof ScheduleError) {
@@ -177,15 +209,51 @@ function parsePattern(
     return valid === undefined
       ? pattern
       : new ScheduleError(
-          `${pattern.message}; or set the dialect to ${valid}, in which the pattern is valid`,
+          `${pattern.message}; or set the dialect to ${valid}, if you copied the pattern from there`,
           pattern.position,
         )
   }
-  const conflicting = possiblyConflictingDialects(upper).filter((candidate) => {
-    const parsed = parseAs(candidate)
-    return parsed instanceof CronPattern && !parsed.equals(pattern)
-  })
-  return conflicting.length === 0 ? pattern : ambiguityError(upper, conflicting)
+  return dialectConflict(fields, name) ?? pattern
+}
+
+function parseIn(
+  dialect: DialectName,
+  fields: readonly CronToken[],
+  name: string | null,
+  defaultSeconds = '0',
+) {
+  const upper = fields.map(({ text, position }) => ({ text: toAsciiUpperCase(text), position }))
+  return CronPattern.parse(upper, defaultSeconds, DIALECTS[dialect], name)
+}
+
+/** Returns an error if other cron implementations run a valid pattern at other times, and otherwise null. */
+function dialectConflict(fields: readonly CronToken[], name: string | null): ScheduleError | null {
+  if (fields.length < 5) return null
+  const differs = (dialect: DialectName, spelling = fields) => {
+    const own = parseIn('millrace', fields, name)
+    const other = parseIn(dialect, spelling, name)
+    return own instanceof CronPattern && other instanceof CronPattern && !other.equals(own)
+  }
+  const conflicting = possiblyConflictingDialects(fields).filter((dialect) => differs(dialect))
+  if (conflicting.length > 0) return ambiguityError(fields, conflicting)
+  if (fields.length === 5) return null
+  // Patterns with seconds also come from Spring and from Node.js libraries, which have no dialect here.
+  const day = fields[3]!.text
+  const weekday = fields[5]!.text
+  const fromMonday = weekday.replace(
+    /(?<=^\+?|,)(\*|\d|[a-z]{3})\//gi,
+    (_, first) => `${first === '*' ? 1 : first}-7/`,
+  )
+  const ambiguous = (reason: string) =>
+    new ScheduleError(`the cron pattern is ambiguous: ${reason}`, fields[5]!.position)
+  if (fromMonday !== weekday && differs('millrace', fields.with(5, { ...fields[5]!, text: fromMonday })))
+    return ambiguous(
+      `the weekday steps ${weekday} cover Monday to Sunday in Spring, but Sunday to Saturday in cron; write ${fromMonday} for the first, or set the dialect (--dialect) to millrace for the second`,
+    )
+  if (weekday.startsWith('+') || [day, weekday].some((text) => /^[*?](\/1)?$/.test(text))) return null
+  return ambiguous(
+    `a day must match both day fields in Spring, but only one in node-schedule; write +${weekday} for both, or set the dialect (--dialect) to millrace${/[*?]/.test(day + weekday) ? ' and write the day fields without *' : ''} for either`,
+  )
 }
 
 /**
@@ -193,7 +261,10 @@ function parsePattern(
  * parsed only once.
  */
 function possiblyConflictingDialects(fields: readonly CronToken[]): readonly DialectName[] {
-  if (fields.length > 5) return fields.some(({ text }) => text === '?') ? ['quartz'] : []
+  if (fields.length > 5) {
+    const hasNumbersOrSteps = /[\dL]/i.test(fields[5]!.text) || fields[4]!.text.includes('/')
+    return hasNumbersOrSteps && fields.some(({ text }) => text === '?') ? ['quartz'] : []
+  }
   return fields[2]!.text === '*' || fields[4]!.text === '*' ? [] : ['unix', 'kubernetes']
 }
 
@@ -211,16 +282,18 @@ function ambiguityError(fields: readonly CronToken[], conflicting: readonly Dial
  * Parses the argument of `@every`: an interval such as `1h30m`, with an optional offset. `1h/5m` is five
  * minutes past every hour.
  */
-function parseEvery({ text, position }: CronToken): Timetable | ScheduleError {
-  const [every, phase] = splitToken({ text, position }, '/')
-  const everyMs = parseDurationMs(every!.text)
-  const phaseMs = phase === undefined ? 0 : parseDurationMs(phase.text)
-  if (everyMs === null || everyMs < EVERY_MS_MIN || everyMs > EVERY_MS_MAX)
-    return new ScheduleError(
-      `@every needs a duration from 1s to 10000d, such as 90s or 1h30m, got ${text || 'nothing'}`,
-      position,
-    )
-  if (phaseMs === null || phaseMs >= everyMs)
+function parseEvery({ text, position }: CronToken, isStored: boolean): Timetable | ScheduleError {
+  const [every, phase, surplus] = splitToken({ text, position }, '/')
+  const parse = (part: string) => {
+    const ms = readDurationMs(part)
+    return ms !== null && (isStored || Number.isInteger(ms)) ? Math.round(ms) : null
+  }
+  const everyMs = parse(every!.text)
+  const phaseMs = phase === undefined ? 0 : parse(phase.text)
+  if (everyMs === null) return new ScheduleError(`@every needs ${expectedDuration(every!.text)}`, position)
+  if (everyMs < EVERY_MS_MIN || everyMs > EVERY_MS_MAX)
+    return new ScheduleError(`@every needs a duration from 1s to 10000d, got ${text}`, position)
+  if (phaseMs === null || phaseMs >= everyMs || (surplus !== undefined && !isStored))
     return new ScheduleError(
       'the offset after / in @every must be a duration shorter than the interval, such as 1h/5m',
       phase!.position,
@@ -228,16 +301,10 @@ function parseEvery({ text, position }: CronToken): Timetable | ScheduleError {
   return { kind: 'every', everyMs, phaseMs }
 }
 
-function parseDurationMs(text: string): number | null {
-  const ms = readDurationMs(text)
-  return ms && Math.round(ms)
-}
-
 /** Parses the argument of `@at`: an RFC 3339 timestamp, which must include a UTC offset. */
 function parseAt({ text, position }: CronToken): Timetable | ScheduleError {
-  const isComplete = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d{1,9})?(?:Z|[+-]\d\d:\d\d)$/i.test(text)
-  const atMs = isComplete && parseEpochDay(text.slice(0, 10)) !== null ? Date.parse(text) : Number.NaN
-  if (!Number.isNaN(atMs)) return { kind: 'at', atMs }
+  const atMs = parseRfc3339(text.toUpperCase())
+  if (atMs !== null) return { kind: 'at', atMs }
   return new ScheduleError(
     `@at needs an RFC 3339 time such as 2026-12-24T18:00:00+01:00, got ${text || 'nothing'}`,
     position,
@@ -273,9 +340,8 @@ function parseExclusions(
 
 /** Converts a date such as 2026-12-25 to days since 1970-01-01. Returns null if it is not a valid date. */
 function parseEpochDay(date: string): number | null {
-  const ms = /^\d{4}-\d\d-\d\d$/.test(date) ? Date.parse(date) : Number.NaN
-  // Date.parse rolls 30 February over to 2 March.
-  return !Number.isNaN(ms) && new Date(ms).toISOString().startsWith(date) ? ms / DAY_MS : null
+  const ms = /^\d{4}-\d\d-\d\d$/.test(date) ? parseDateTime(date) : null
+  return ms === null ? null : ms / DAY_MS
 }
 
 /** Returns the schedule with its end time set just after run number `limit`. */

@@ -11,12 +11,14 @@ import { textHeader } from '../../../protocol/record-fields.ts'
 import { trimPage } from '../../../state-machine/service/requests/acl-filtered-pagination.ts'
 import { defineCrudRoutes, defineListRoute } from '../../../state-machine/service/requests/crud-routes.ts'
 import { dueTime } from '../cron/next-run.ts'
+import { normalizeEvery } from '../cron/parse-schedule.ts'
 import { ScheduleError } from '../cron/schedule-error.ts'
 import { TimeZoneCache } from '../cron/time-zone-cache.ts'
 import {
   type NamedSchedule,
   nextRuns,
   parseStoredSchedule,
+  scheduleWarning,
   toSentDefinition,
   validateSchedule,
 } from '../definition.ts'
@@ -218,7 +220,7 @@ function validateSchedules(inputs: ScheduleInputs): readonly NamedSchedule[] {
   const zones = new TimeZoneCache()
   const byId = new Map<string, NamedSchedule>()
   for (const { id, state: _, ...definition } of inputs) {
-    const named = validateSchedule(id, definition, zones)
+    const named = validateSchedule(id, { ...definition, pattern: normalizeEvery(definition.pattern) }, zones)
     if (named instanceof ScheduleError) {
       const location = named.position === null ? '' : ` (at character ${named.position + 1} of the pattern)`
       return reject(`schedule ${id}: ${named.message}${location}`)
@@ -269,6 +271,7 @@ const previewCron = defineRoute('GET', '/v1/cron/preview', {
 /** Returns the JSON representation of a schedule for HTTP responses. */
 function scheduleBody({ schedule, blockedReason, isDenied, lastRun }: ScheduleState) {
   const { isPaused, nextMs, dueMs, lastMs, runs, missed, backfill } = schedule.progress
+  const warning = scheduleWarning(schedule)
   const formatTime = (ms: number | null) => (ms === null ? null : formatRunTime(ms))
   return {
     id: schedule.id,
@@ -281,6 +284,7 @@ function scheduleBody({ schedule, blockedReason, isDenied, lastRun }: ScheduleSt
       runs,
       missed,
       blocked_reason: blockedReason,
+      ...(warning !== null && { warning }),
       backfill: formatTime(backfill?.nextMs ?? null),
       ...(lastRun && { last_run: runJson({ schedule: schedule.id, run: lastRun }) }),
       ...ownershipFields(schedule.owner),

@@ -48,7 +48,13 @@ const RUN_SCHEMA = exactObject('Run', {
 
 const STATE = exactObject('ScheduleState', {
   ...withOptional(
-    { owner: OWNER_SCHEMA, last_run: RUN_SCHEMA },
+    {
+      owner: OWNER_SCHEMA,
+      last_run: RUN_SCHEMA,
+      warning: string(
+        'Why the time zone or pattern is ambiguous. The schedule runs, but you must fix that to save it again.',
+      ),
+    },
     {
       paused: boolean('Whether a user has paused the schedule, or its owner lacks a permission.'),
       next: nullableString("The scheduled time of the schedule's next run, or null if there is none."),

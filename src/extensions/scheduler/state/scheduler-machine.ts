@@ -1,5 +1,5 @@
 import { sumBy } from '../../../base/collections.ts'
-import type { ResourceWarning } from '../../../model/broker/health-report.ts'
+import type { ResourceCondition, ResourceWarning } from '../../../model/broker/health-report.ts'
 import { unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
 import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
 import {
@@ -19,6 +19,7 @@ import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
 import type { RunReport } from '../../jobs/run-messages.ts'
 import { chainSteps } from '../../jobs/state/job-decision.ts'
 import type { ScheduleTarget } from '../definition.ts'
+import { scheduleWarning } from '../definition.ts'
 import { SCHEDULER_METRICS } from '../metrics.ts'
 import type {
   ScheduleQuery,
@@ -36,6 +37,14 @@ import { ClockRecovery } from './schedules/clock-recovery.ts'
 import { ScheduleEditor } from './schedules/schedule-editor.ts'
 import { querySchedules } from './schedules/schedule-queries.ts'
 import { TARGET_MISSING, type TargetStatus, targetLabel } from './schedules/target-status.ts'
+
+const AMBIGUOUS: ResourceCondition = {
+  kind: 'schedule-ambiguous',
+  type: 'schedule',
+  label: 'schedules with an ambiguous time zone or cron pattern',
+  nextStep:
+    'These schedules run as before. `millrace schedule describe NAME` shows both readings and the fix.',
+}
 
 /** The number of reports from job queues whose changes always fit in one batch of the log. */
 export const REPORTS_PER_COMMIT_MIN = 10
@@ -153,8 +162,9 @@ export class SchedulerMachine
   }
 
   *healthWarnings(): Iterable<ResourceWarning | null> {
-    if (this.targets.missing.size === 0) return
-    for (const { id, definition, progress } of this.#stores.schedules.all()) {
+    for (const schedule of this.#stores.schedules.all()) {
+      const { id, definition, progress } = schedule
+      if (scheduleWarning(schedule) !== null) yield { condition: AMBIGUOUS, name: id }
       const isBlocked = !progress.isPaused && this.targets.missing.has(targetLabel(definition.target))
       yield isBlocked ? { condition: TARGET_MISSING, name: id } : null
     }

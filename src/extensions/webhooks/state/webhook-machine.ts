@@ -1,7 +1,7 @@
 import { isSameJson, sumBy } from '../../../base/collections.ts'
 import { PageCollector } from '../../../base/page-collector.ts'
 import { validateVersionCondition } from '../../../endpoint/version-condition.ts'
-import type { ResourceWarning } from '../../../model/broker/health-report.ts'
+import { ambiguousZoneWarning, type ResourceWarning } from '../../../model/broker/health-report.ts'
 import { RecentRedeliveries } from '../../../model/broker/redrive.ts'
 import { isSameOwner } from '../../../model/security/owner.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
@@ -267,8 +267,10 @@ export class WebhookMachine
 
   *healthWarnings(): Iterable<ResourceWarning | null> {
     yield* undeliveredWarnings(this.store)
-    for (const [name, { webhook }] of this.store.entries())
+    for (const [name, { webhook }] of this.store.entries()) {
       yield isUnscoped(webhook.definition) ? { condition: UNSCOPED_CONDITION, name } : null
+      yield ambiguousZoneWarning('webhook', name, webhook.definition.rate_limit?.zone)
+    }
   }
 
   /**

@@ -68,7 +68,7 @@ export class ServiceStatus {
 
   /** Yields the warnings of the partitions that this broker leads. See `StatusCapability.healthWarnings`. */
   *healthWarnings(): Iterable<ResourceWarning | null> {
-    for (const { machine } of [...this.#host.machines()])
-      yield* machine.status?.healthWarnings?.(this.#options.environment.wallMs()) ?? []
+    for (const [partition, { machine }] of [...this.#host.entries()])
+      yield* machine.status?.healthWarnings?.(this.#options.environment.wallMs(), partition) ?? []
   }
 }

@@ -1,5 +1,5 @@
 import { parseLimitDurationMs } from '../../../../base/rate/limit-definition.ts'
-import { isTimeZone } from '../../../../base/time-zone.ts'
+import { ambiguousZoneError, isTimeZone } from '../../../../base/time-zone.ts'
 import {
   boolean,
   duration,
@@ -45,7 +45,7 @@ export function parseNamespaceSettings(
     return 'zone must be an IANA time zone name, such as Europe/Berlin'
   if (settings.zone !== undefined && settings.windows !== true)
     return 'the counter namespace setting "zone" requires "windows" to be enabled, because it sets the day boundaries of time windows'
-  return settings
+  return ambiguousZoneError(settings.zone) ?? settings
 }
 
 /**
