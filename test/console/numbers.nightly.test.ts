@@ -11,7 +11,10 @@ const open = useBrowser()
 const WAIT = { timeout: 20_000 }
 let api: AdminApi
 beforeAll(async () => {
-  api = await AdminApi.start({ services: BUILT_IN_SERVICES, settings: { 'resp.listener': '127.0.0.1:0' } })
+  api = await AdminApi.start({
+    services: BUILT_IN_SERVICES,
+    settings: { 'resp.listener': '127.0.0.1:0', 'egress.allowed.networks': '127.0.0.0/8' },
+  })
 })
 afterAll(() => api.stop())
 
@@ -182,6 +185,51 @@ test('charts the history of a counter that has time windows', async () => {
     '/v1/counters/shop/sales?history=1d',
   )
   expect(body.history.map(({ value }) => value)).toContain('42')
+})
+
+test('marks a backlog, a group count and a dead-letter count that omit unavailable parts', async () => {
+  await send('POST', 'topics', { name: 'partial.dlq' })
+  await send('PUT', 'webhooks/partial', { url: `${api.httpUrl}/unused`, topics: ['partial.dlq'] })
+  const ui = await open(api.httpUrl, null)
+  const patch = (url: string, change: (body: { state: object }) => object) =>
+    ui.page.route(url, async (route) => {
+      const response = await route.fetch()
+      await route.fulfill({ response, json: change(await response.json()) })
+    })
+  await patch('**/v1/webhooks/partial', (body) => ({ ...body, state: { ...body.state, lag: null } }))
+  await patch('**/v1/groups?limit=1', (body) => ({ ...body, total: 2, complete: false }))
+  await patch('**/v1/dead-letters/partial.dlq', (body) => ({ ...body, unavailable_count: 1 }))
+  await ui.goto('webhooks/partial')
+  await ui.see('≥ 0', stat(ui, 'Backlog'))
+  await ui.goto('')
+  await ui.page.locator('[aria-label="Consumer groups: ≥ 2"]').waitFor({ state: 'attached' })
+  await ui.goto('dead-letters')
+  await ui.see('≥ 0', ui.row('partial.dlq'))
+  await ui.page.unrouteAll({ behavior: 'ignoreErrors' })
+})
+
+test.each([
+  ['access?tab=audit-log&allowed=false', 'audit-events', 'events', 'No matching events'],
+  ['dead-letters?inspect=1', 'dead-letters', 'topics', 'No dead-letter topics'],
+  ['queues/sparse?search=rare', 'queues/sparse/jobs', 'jobs', 'No matching jobs'],
+])('searches to the end of the list in %s', async (path, endpoint, field, title) => {
+  await send('PUT', 'queues/sparse', {})
+  const ui = await open(api.httpUrl, null)
+  const cursors = new Set<number>()
+  await ui.page.route(`**/v1/${endpoint}?*`, (route) => {
+    const cursor = Number(new URL(route.request().url()).searchParams.get('cursor'))
+    cursors.add(cursor)
+    return route.fulfill({ json: { [field]: [], next: cursor < 2 ? `${cursor + 1}` : null } })
+  })
+  await ui.goto(path)
+  await ui.see(title)
+  expect([...cursors]).toEqual([0, 1, 2])
+})
+
+test('shows when the last lease of a semaphore expires', async () => {
+  for (const ttl_ms of [60_000, 3_600_000]) await send('PUT', 'locks/exports', { limit: 2, ttl_ms })
+  const ui = await open(api.httpUrl, 'locks')
+  await ui.see(/^(60 min|1 h)$/, ui.row('exports'))
 })
 
 test('orders delayed records by due time, across partitions and pages', async () => {

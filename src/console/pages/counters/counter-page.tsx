@@ -147,7 +147,7 @@ function TimeWindows({ path, isTracked }: { readonly path: CounterRef; readonly 
       ) : (
         <LoadedTable
           label="Time windows"
-          query={isOn ? query : { error }}
+          query={saved ? query : { error }}
           rows={(rows) => rows}
           rowKey={({ label }) => label}
           columns={[

@@ -4,18 +4,18 @@ import { stringifyJson } from '../../../base/exact-json.ts'
 import { api } from '../../lib/api.ts'
 import { formatCount, formatNumber } from '../../lib/format.ts'
 import { bindParameter, href, parameter, setParameters } from '../../lib/router.ts'
-import { useGet, useQuery } from '../../lib/use-query.ts'
+import { useFilledPage, useGet } from '../../lib/use-query.ts'
 import { Segmented, TextField, TimeField } from '../../ui/fields.tsx'
 import { Icon } from '../../ui/icon.tsx'
 import { Card } from '../../ui/layout.tsx'
-import { Empty, Notice } from '../../ui/status.tsx'
+import { Empty } from '../../ui/status.tsx'
 import { type Column, LoadedTable, listParameters, PagedTable } from '../../ui/table.tsx'
 import { Time } from '../../ui/values.tsx'
 import { BulkJobChange, type JobFilter } from './bulk-job-change.tsx'
 import { CHANGE_NAMES, JobChanges } from './job-actions.tsx'
 import { JOB_STATES, JobStatus, NO_NAME, STATE_LABELS } from './job-status.tsx'
 
-/** How long one page follows the cursor of a search before it shows what it has found. */
+/** How long a search runs before it shows what it has found so far. A longer search is not polled. */
 const SEARCH_MS_MAX = 3_000
 const PREVIEW_LENGTH = 200
 const JOB_ID = /^\d+-[0-9a-z]+$/
@@ -123,9 +123,10 @@ interface ListProps {
 export function JobList({ queue, names, isBusy }: ListProps) {
   const { cursor, limit } = listParameters()
   const filter = currentFilter()
-  const list = useQuery(
-    [queue, filter, cursor],
-    async (signal) => {
+  const list = useFilledPage(
+    { queue, filter, cursor, limit },
+    'jobs',
+    async ({ cursor, limit }, signal) => {
       const { search = '', ...rest } = filter
       const byId =
         JOB_ID.test(search) && (await findJobs(queue, { ...rest, id: search }, { cursor, limit }, signal))
@@ -167,21 +168,12 @@ export function JobList({ queue, names, isBusy }: ListProps) {
           </fieldset>
         )}
       </div>
-      {data?.next && data.jobs.length < limit && (
-        <Notice tone="neutral">Older jobs have not been searched yet. Click Next to continue.</Notice>
-      )}
       <PagedTable
         label="Jobs"
         query={list}
         rows={({ jobs }) => jobs}
         rowKey={({ id }) => id}
-        empty={
-          <Empty
-            title={
-              data?.next ? 'No match so far' : Object.keys(filter).length > 0 ? 'No matching jobs' : 'No jobs'
-            }
-          />
-        }
+        empty={<Empty title={Object.keys(filter).length > 0 ? 'No matching jobs' : 'No jobs'} />}
         bulkActions={(rows) => <JobChanges queue={queue} jobs={rows} />}
         columns={COLUMNS}
       />
