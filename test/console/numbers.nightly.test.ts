@@ -1,9 +1,10 @@
-import { afterAll, beforeAll, expect, test } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { BUILT_IN_SERVICES } from '../../src/broker/service-host/hosted-services.ts'
 import { commitOffsets } from '../../src/kafka-client/consume/committed-offsets.ts'
 import { TransactionalProducer } from '../../src/kafka-client/produce/transactional-producer.ts'
 import { type ConsolePage, useBrowser } from '../support/browser/console-page.ts'
 import { runCli } from '../support/clients/run-cli.ts'
+import { WebhookReceiver } from '../support/fakes/webhook-receiver.ts'
 import { AdminApi } from '../support/fixtures/admin-api.ts'
 import { createConsumedTopic } from '../support/fixtures/consumed-topic.ts'
 
@@ -188,8 +189,10 @@ test('charts the history of a counter that has time windows', async () => {
 })
 
 test('marks a backlog, a group count and a dead-letter count that omit unavailable parts', async () => {
+  const receiver = await WebhookReceiver.open()
+  onTestFinished(() => receiver.close())
   await send('POST', 'topics', { name: 'partial.dlq' })
-  await send('PUT', 'webhooks/partial', { url: `${api.httpUrl}/unused`, topics: ['partial.dlq'] })
+  await send('PUT', 'webhooks/partial', { url: receiver.url, topics: ['partial.dlq'] })
   const ui = await open(api.httpUrl, null)
   const patch = (url: string, change: (body: { state: object }) => object) =>
     ui.page.route(url, async (route) => {
