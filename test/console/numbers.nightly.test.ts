@@ -51,7 +51,7 @@ test('labels a range of offsets as offsets, and finds the next record after a tr
   await ui.page.keyboard.press('Escape')
   expect(await cli('records delete ledger.dlq --before end')).toContain('DELETED OFFSETS')
   await ui.goto('dead-letters/ledger.dlq')
-  await ui.see(/^4$/, stat(ui, 'Pending offsets'))
+  await ui.see(/^2$/, stat(ui, 'Pending'))
 
   await commitOffsets(kafka, 'auditor', [{ topic: 'ledger.dlq', partition: 0, offset: 1 }])
   await ui.goto('groups/auditor')
@@ -201,13 +201,17 @@ test('marks a backlog, a group count and a dead-letter count that omit unavailab
     })
   await patch('**/v1/webhooks/partial', (body) => ({ ...body, state: { ...body.state, lag: null } }))
   await patch('**/v1/groups?limit=1', (body) => ({ ...body, total: 2, complete: false }))
-  await patch('**/v1/dead-letters/partial.dlq', (body) => ({ ...body, unavailable_count: 1 }))
+  await patch('**/v1/dead-letters/partial.dlq', (body) => ({
+    ...body,
+    unavailable_count: 1,
+    counts_offsets: true,
+  }))
   await ui.goto('webhooks/partial')
   await ui.see('≥ 0', stat(ui, 'Backlog'))
   await ui.goto('')
   await ui.page.locator('[aria-label="Consumer groups: ≥ 2"]').waitFor({ state: 'attached' })
   await ui.goto('dead-letters')
-  await ui.see('≥ 0', ui.row('partial.dlq'))
+  await ui.see('≥ 0 offsets', ui.row('partial.dlq'))
   await ui.page.unrouteAll({ behavior: 'ignoreErrors' })
 })
 

@@ -28,11 +28,12 @@ async function dlqList({ io, output, cluster }: CliSession): Promise<void> {
   for (const { name: topic, internal } of await listTopics(cluster)) {
     if (internal || !(await isDeadLetterTopic(scan, topic))) continue
     const partitions = await describeDeadLetterPartitions(cluster, topic, 'current')
-    const { records, pending, newestMs, reasons, unavailable } = await summarizeDeadLetters(
+    const { records, pending, newestMs, reasons, unavailable, isOffsetCount } = await summarizeDeadLetters(
       scan,
       topic,
       partitions,
     )
+    if (isOffsetCount) io.log(`${topic} is too large to count its records: its counts are offsets`)
     for (const partition of unavailable)
       io.log(`warning: the counts omit ${topic} [${partition}], which has no leader`)
     summaries.push({
@@ -47,7 +48,7 @@ async function dlqList({ io, output, cluster }: CliSession): Promise<void> {
     empty: 'no dead-letter topics found',
     columns: [
       { title: 'TOPIC', name: true, value: (summary) => summary.name },
-      { title: 'OFFSETS', numeric: true, value: (summary) => summary.records },
+      { title: 'RECORDS', numeric: true, value: (summary) => summary.records },
       { title: 'PENDING', numeric: true, value: (summary) => summary.pending },
       { title: 'NEWEST', value: ({ newest_timestamp: ms }) => (ms === null ? null : formatTimestamp(ms)) },
       { title: 'REASON', value: (summary) => summary.reasons[0]?.reason },

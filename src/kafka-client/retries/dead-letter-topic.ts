@@ -101,16 +101,18 @@ async function countDeadLetters(scan: Scanner, topic: string, ranges: readonly D
     records: ranges.reduce((sum, { start, end }) => sum + end - start, 0),
     pending: ranges.reduce((sum, { start, end, redriven }) => sum + redriven.countPending(start, end), 0),
   }
-  if (offsets.records === 0 || offsets.records > COUNTED_OFFSETS_MAX) return offsets
+  const estimate = { ...offsets, isOffsetCount: true }
+  if (offsets.records > COUNTED_OFFSETS_MAX) return estimate
   const progress = new Map(ranges.map(({ partition, redriven }) => [partition, redriven]))
-  const counts = { records: 0, pending: 0 }
+  const counts = { records: 0, pending: 0, isOffsetCount: false }
+  if (offsets.records === 0) return counts
   const matches = ({ partition, offset }: ConsumedRecord) => {
     counts.records++
     if (!progress.get(partition)?.has(offset)) counts.pending++
     return false
   }
   const page = await scan({ topic, direction: 'forward', matches, recordsMax: 1, bytesMax: SAMPLE_BYTES_MAX })
-  return page.remainingCount + page.skipped.length === 0 ? counts : offsets
+  return page.remainingCount + page.skipped.length === 0 ? counts : estimate
 }
 
 /** Counts the failure reasons in the headers of dead-lettered records, most frequent first. */

@@ -19,8 +19,10 @@ const ACCEPTED: Readonly<Record<string, string>> = {
   'config broker features.auto.activation.delay.ms': 'as above',
   'cli cluster features --no-hold': 'it turned on automatic finalization, which closed the rollback unasked',
   'GET /v1/topics/{topic}/records/search parameters.query.cursor has another pattern':
-    'it accepts more cursors',
+    'a cursor is opaque, and now carries the time condition of its search',
   'GET /v1/dead-letters/{topic}/records parameters.query.cursor has another pattern': 'as above',
+  'GET /v1/delayed/{topic} parameters.query.cursor has another pattern':
+    'the records are now ordered by due time',
 }
 
 const unaccepted = (findings: readonly string[]) => findings.filter((finding) => !(finding in ACCEPTED))

@@ -989,12 +989,14 @@ export type FailureReason = {
 
 /** The record counts and failure reasons of a dead-letter topic. */
 export type DeadLetterSummary = {
-  /** The number of offsets in the topic. */
+  /** The number of records in the topic. */
   "records": number
-  /** The number of offsets that have not been redriven. */
+  /** The number of records that have not been redriven. */
   "pending": number
   /** The failure reasons of the newest 100 records, most frequent first. */
   "reasons": (FailureReason)[]
+  /** Present if the topic is too large to count its records. The counts are then of offsets, including erased records and transaction markers. */
+  "counts_offsets"?: boolean
   /** The number of partitions without a leader. If present, the counts are lower bounds. */
   "unavailable_count"?: number
   /** The time of the newest record, in milliseconds since the Unix epoch. Omitted if the topic is empty. */

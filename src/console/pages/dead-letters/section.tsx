@@ -2,7 +2,7 @@ import { MailWarning } from 'lucide'
 import { useContext } from 'preact/hooks'
 import type { DeadLetter } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
-import { formatNumber } from '../../lib/format.ts'
+import { formatCount, formatNumber } from '../../lib/format.ts'
 import { href, parameter, setParameters } from '../../lib/router.ts'
 import type { Section } from '../../lib/section.ts'
 import { UnusedFeatures } from '../../lib/usage.ts'
@@ -43,6 +43,10 @@ export const DEAD_LETTERS_SECTION: Section = {
 
 function loadSummary(topic: string, signal: AbortSignal) {
   return api.GET('/v1/dead-letters/{topic}', { params: { path: { topic } }, signal })
+}
+
+function formatLetters(count: number, isOffsetCount = false): string {
+  return isOffsetCount ? formatCount(count, 'offset') : formatNumber(count)
 }
 
 function DeadLetterTopics() {
@@ -91,19 +95,23 @@ function DeadLetterTopics() {
         columns={[
           { header: 'Topic', cell: ({ name }) => <a href={href(['dead-letters', name])}>{name}</a> },
           {
-            header: 'Pending offsets',
+            header: 'Pending',
             kind: 'number',
-            cell: ({ pending, unavailable_count: isPartial }) =>
+            cell: ({ pending, unavailable_count: isPartial, counts_offsets }) =>
               pending || isPartial ? (
                 <Badge tone="warning">
                   {isPartial && '≥ '}
-                  {formatNumber(pending!)}
+                  {formatLetters(pending!, counts_offsets)}
                 </Badge>
               ) : (
                 pending
               ),
           },
-          { header: 'Offsets', kind: 'number', cell: ({ records }) => records && formatNumber(records) },
+          {
+            header: 'Records',
+            kind: 'number',
+            cell: ({ records, counts_offsets }) => records && formatLetters(records, counts_offsets),
+          },
           {
             header: 'Latest failure',
             cell: ({ newest_timestamp: time }) => time && <Time value={time} isRelative />,
@@ -133,7 +141,7 @@ function DeadLetterPage({ topic }: { readonly topic: string }) {
       }
     >
       <Loaded query={summary}>
-        {({ records, pending: count, newest_timestamp: time, reasons: [common] }) => (
+        {({ records, pending: count, counts_offsets, newest_timestamp: time, reasons: [common] }) => (
           <>
             {count > 0 && common && (
               <Notice tone="warning" title="Most common recent reason">
@@ -141,8 +149,12 @@ function DeadLetterPage({ topic }: { readonly topic: string }) {
               </Notice>
             )}
             <Stats>
-              <Stat label="Pending offsets" value={formatNumber(count)} note={OFFSETS_NOTE} />
-              <Stat label="Redriven offsets" value={formatNumber(records - count)} />
+              <Stat
+                label="Pending"
+                value={formatLetters(count, counts_offsets)}
+                note={counts_offsets && OFFSETS_NOTE}
+              />
+              <Stat label="Redriven" value={formatLetters(records - count, counts_offsets)} />
               <Stat label="Latest failure" value={time && <Time value={time} isRelative />} />
             </Stats>
             <div class="row">

@@ -132,13 +132,14 @@ const getDeadLetterSummary = defineRoute('GET', '/v1/dead-letters/:topic', {
   async handle(request, { cluster }: AdminContext) {
     const { topic } = request.parameters
     const partitions = await visiblePartitions(cluster, request, topic)
-    const { newestMs, reasons, unavailable, ...counts } = await summarizeDeadLetters(
+    const { newestMs, reasons, unavailable, isOffsetCount, ...counts } = await summarizeDeadLetters(
       scannerOf(cluster, request),
       topic,
       partitions,
     )
     return jsonResponse(200, {
       ...counts,
+      counts_offsets: isOffsetCount || undefined,
       unavailable_count: unavailable.length || undefined,
       newest_timestamp: newestMs ?? undefined,
       reasons: reasons.map(({ reason, count }) => ({ reason: clip(reason), count })),

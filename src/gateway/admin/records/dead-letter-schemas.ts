@@ -35,6 +35,9 @@ export const DEAD_LETTER_SUMMARY = object('DeadLetterSummary', {
   description: 'The record counts and failure reasons of a dead-letter topic.',
   ...withOptional(
     {
+      counts_offsets: boolean(
+        'Present if the topic is too large to count its records. The counts are then of offsets, including erased records and transaction markers.',
+      ),
       unavailable_count: integer(
         'The number of partitions without a leader. If present, the counts are lower bounds.',
       ),
@@ -43,8 +46,8 @@ export const DEAD_LETTER_SUMMARY = object('DeadLetterSummary', {
       ),
     },
     {
-      records: nonNegativeInteger('The number of offsets in the topic.'),
-      pending: nonNegativeInteger('The number of offsets that have not been redriven.'),
+      records: nonNegativeInteger('The number of records in the topic.'),
+      pending: nonNegativeInteger('The number of records that have not been redriven.'),
       reasons: arrayOf(REASON_COUNT, 'The failure reasons of the newest 100 records, most frequent first.'),
     },
   ),
