@@ -29,8 +29,12 @@ interface GroupProgress {
   lagIn(topic: TopicImage, partition: number, bounds: LogBounds | undefined): number | null
 }
 
-/** Returns the progress of a classic, consumer or streams group, from the memory of its coordinator. */
-export function committedProgress(group: Group, image: MetadataImage): GroupProgress {
+/**
+ * Returns the progress of a classic, consumer or streams group, from the memory of its coordinator.
+ * @param includesLost also counts offsets that were deleted unread. The metric does, so that an alert does not end
+ * when the group starts to lose records.
+ */
+export function committedProgress(group: Group, image: MetadataImage, includesLost = false): GroupProgress {
   const subscribed = group.heartbeatGroup?.inputTopics() ?? group.subscribedTopics ?? []
   const names = new Set([...group.offsets.committed.keys(), ...subscribed])
   return {
@@ -39,7 +43,8 @@ export function committedProgress(group: Group, image: MetadataImage): GroupProg
     lagIn({ name, id }, partition, bounds) {
       const stored = group.offsets.get(name, partition)
       const isCommitted = stored && stored.offset >= 0 && belongsToCurrentTopic(name, stored, () => id)
-      return lagAt(isCommitted ? stored.offset : 'earliest', bounds)
+      if (!isCommitted) return lagAt('earliest', bounds)
+      return lagAt(stored.offset, includesLost ? { endOffset: bounds?.endOffset } : bounds)
     },
   }
 }
@@ -49,7 +54,8 @@ function* localProgress(
   { coordinator, shareState, metadata: { image } }: Components,
   settingsOf: GroupSettingsLookup,
 ): Iterable<GroupProgress> {
-  for (const group of coordinator.groups()) if (group.type !== 'share') yield committedProgress(group, image)
+  for (const group of coordinator.groups())
+    if (group.type !== 'share') yield committedProgress(group, image, true)
   for (const table of shareState.localTables())
     for (const [groupId, { topics }] of table.groups.entries())
       yield {
@@ -86,7 +92,7 @@ export function groupLagMetrics(
       gaugeBy(
         ['group', 'topic', 'partition'],
         'millrace_group_lag_records',
-        'Consumer lag: the high watermark minus the committed offset of the group, or minus the log start offset if that is higher or there is no commit. For a share group, the number of offsets that are not finished (the queue depth). Absent if unknown.',
+        'Consumer lag: the high watermark minus the committed offset of the group, or minus the log start offset if there is no commit. Includes offsets that were deleted before the group committed them. For a share group, the number of offsets that are not finished (the queue depth). Absent if unknown.',
         () => measured.lags,
       ),
       gaugeBy(

@@ -13,8 +13,8 @@ export interface Lagging {
 }
 
 /**
- * Returns a group's lag in one partition, or null if it is unknown. Deleted offsets do not count. Every view of
- * lag uses this rule (ADR 77).
+ * Returns a group's lag in one partition, or null if it is unknown. Offsets below `startOffset` do not count. Every
+ * view of lag uses this rule (ADR 77).
  */
 export function lagAt(
   position: GroupPosition,

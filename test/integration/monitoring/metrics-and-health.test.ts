@@ -87,6 +87,21 @@ describe('metrics', () => {
     expect(scrape.value('millrace_log_queued_bytes')).toBe(0)
   })
 
+  it('count offsets that were deleted unread as lag, so that its alerts keep firing', async () => {
+    const broker = await start()
+    const client = await broker.connect()
+    await broker.createTopic(client, 'orders')
+    await produce(client, 'orders', batchOf(['a', 'b', 'c', 'd', 'e']))
+    await commit(client, 'readers', 'orders', 1)
+    const topics = [{ name: 'orders', partitions: [{ partitionIndex: 0, offset: 4 }] }]
+    await client.call('DeleteRecords', 1, { topics, timeoutMs: 5_000 })
+
+    const scrape = await Scrape.of(urlOf(broker))
+    const first = { topic: 'orders', partition: '0' }
+    expect(scrape.value('millrace_partition_start_offset', first)).toBe(4)
+    expect(scrape.value('millrace_group_lag_records', { group: 'readers', ...first })).toBe(4)
+  })
+
   it('report requests, errors and durations by API, and traffic by listener', async () => {
     const broker = await start()
     const client = await broker.connect()
