@@ -197,6 +197,8 @@ function QuotaFields({ values: { scope }, bind, isEdit }: Form<Values> & { reado
 }
 
 function DeleteQuota({ entity, values }: Quota) {
+  // The console's query strings omit an empty `user`, which here means the default user.
+  const body = { entity, values: Object.fromEntries(keysOf(values).map((key) => [key, null])) }
   return (
     <Action
       label="Delete"
@@ -204,10 +206,8 @@ function DeleteQuota({ entity, values }: Quota) {
       variant="danger"
       permission={PERMISSION}
       confirmText={confirmationOf([Object.values(entity).find(Boolean) ?? 'default'], 'quota')}
-      command={() =>
-        commandOf({ entity, values: Object.fromEntries(keysOf(values).map((key) => [key, null])) })
-      }
-      submit={() => api.DELETE('/v1/quotas', { params: { query: entity } })}
+      command={() => commandOf(body)}
+      submit={() => api.POST('/v1/quotas', { body })}
       success="Quota deleted"
     />
   )
