@@ -195,3 +195,17 @@ test('the form of a webhook keeps its secret path, and shows no placeholder as t
     description: 'edited',
   })
 })
+
+test("an edit of a config does not restore the value before a colleague's change", async () => {
+  await createTopic('configured')
+  const ui = await openDialog('topics/configured?tab=configuration&filter=max.message', 'Edit')
+  await send('POST configs/topic/configured', { set: { 'max.message.bytes': '5000' } })
+  expect(await ui.submitForError()).toMatch(CONFLICT)
+  await ui.click('Cancel')
+  await ui.see('5000')
+  await ui.click('Edit')
+  await ui.fill({ Value: '6000' })
+  await ui.loseResponse('/configured')
+  await ui.submit()
+  await ui.see('6000')
+})

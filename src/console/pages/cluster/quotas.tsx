@@ -207,7 +207,7 @@ function DeleteQuota({ entity, values }: Quota) {
       permission={PERMISSION}
       confirmText={confirmationOf([Object.values(entity).find(Boolean) ?? 'default'], 'quota')}
       command={() => commandOf(body)}
-      submit={() => api.POST('/v1/quotas', { body })}
+      submit={() => saveQuota(body, values)}
       success="Quota deleted"
     />
   )

@@ -7,6 +7,7 @@ import { cliCommand } from '../../lib/cli-command.ts'
 import type { Permission } from '../../lib/permissions.ts'
 import { parameter } from '../../lib/router.ts'
 import { useGet } from '../../lib/use-query.ts'
+import { requireUnchanged } from '../../lib/versions.ts'
 import { Action } from '../../ui/action.tsx'
 import { type Binding, CheckField, SelectField, TextField } from '../../ui/fields.tsx'
 import { Properties } from '../../ui/layout.tsx'
@@ -72,7 +73,7 @@ function ConfigTable(resource: Resource) {
             header: 'Name',
             cell: ({ name, overridden }) => (overridden ? <strong>{name}</strong> : name),
           },
-          { header: 'Value', cell: (config) => <Value config={config} value={config.value} /> },
+          { header: 'Value', kind: 'fill', cell: (config) => <Value config={config} value={config.value} /> },
           {
             header: 'Description',
             kind: 'fill',
@@ -127,7 +128,15 @@ interface ChangeValues {
 const deletion = signal<{ readonly change: string; readonly description: string } | null>(null)
 
 /** Applies a change. If it deletes records, the first submission only shows how many, and asks for a confirmation. */
-async function change({ type, name, pathName = name }: Resource, values: ChangeValues, body: ConfigChanges) {
+async function change(
+  { type, name, pathName = name }: Resource,
+  config: Config,
+  values: ChangeValues,
+  body: ConfigChanges,
+) {
+  const read = await api.GET('/v1/configs/{type}/{name}', { params: { path: { type, name: pathName } } })
+  const stored = read.data.configs.find((each) => each.name === config.name)
+  requireUnchanged(stored?.value, config.value, body.set?.[config.name] ?? config.default)
   const params = { path: { type, name: values.isForAll ? 'all' : pathName } }
   const key = JSON.stringify([params, body])
   if (values.confirmed !== key) {
@@ -205,7 +214,9 @@ function EditConfig({ config, ...resource }: ConfigProps) {
           `${name}=${sensitive ? 'SECRET' : toBaseUnit(name, value)}`,
         ])
       }
-      submit={(values) => change(resource, values, { set: { [name]: toBaseUnit(name, values.value) } })}
+      submit={(values) =>
+        change(resource, config, values, { set: { [name]: toBaseUnit(name, values.value) } })
+      }
       success="Config saved"
       result={overrideNotices}
     />
@@ -233,7 +244,7 @@ function ResetConfig({ config, ...resource }: ConfigProps) {
       }
       initial={{ isForAll, confirmed: '' }}
       fields={({ bind }) => <ConfirmDeletion {...bind('confirmed')} />}
-      submit={(values) => change(resource, values, { unset: [config.name] })}
+      submit={(values) => change(resource, config, values, { unset: [config.name] })}
       success="Config reset"
       result={overrideNotices}
     />
