@@ -107,7 +107,9 @@ describe('config', () => {
       notes: ['changed broker 2: a=1, b=x=y'],
     })
     expect(brokers[0]!.requestsOf('IncrementalAlterConfigs')).toEqual([])
-    expect(brokers[1]!.requestsOf('IncrementalAlterConfigs')[0]).toEqual({
+    const [validation, change] = brokers[1]!.requestsOf('IncrementalAlterConfigs')
+    expect(validation).toEqual({ ...change, validateOnly: true })
+    expect(change).toEqual({
       validateOnly: false,
       resources: [
         {
@@ -209,7 +211,7 @@ describe('records delete', () => {
     )
     const deletions = () => brokers.flatMap((broker) => broker.requestsOf('DeleteRecords'))
     const planned = await cli('records', 'delete', 't', '--before', '1h')
-    expect(planned.lines[1]).toBe('        0     10         40  100       30')
+    expect(planned.lines[1]).toBe('        0     10         40  100               30')
     expect(planned.notes).toEqual(['dry run: pass --execute to delete these records permanently'])
     expect(deletions()).toEqual([])
     await cli('records', 'delete', 't', '--before', 'end', '--execute')

@@ -76,6 +76,7 @@ describe('JSON output', () => {
       .map((path) => [path, readFileSync(`${root}/${path}`, 'utf8').split('JSON.stringify').length - 1])
     // These calls build requests, text output, logs, config files and Kafka's file formats.
     expect(Object.fromEntries(calls.filter(([, count]) => count))).toEqual({
+      'common/http/save-definition.ts': 1,
       'demo/run-demo.ts': 1,
       'demo/shop-workload.ts': 1,
       'job/enqueue-command.ts': 2,
@@ -83,7 +84,6 @@ describe('JSON output', () => {
       'log/log-dump.ts': 2,
       'outbox/outbox-table.ts': 1,
       'partition/reassignment-file.ts': 1,
-      'schedule/set-import-commands.ts': 1,
       'security/production/generated-files.ts': 1,
       'security/production/prepare-installation.ts': 1,
       'start/broker-logger.ts': 2,

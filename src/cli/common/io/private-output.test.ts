@@ -45,8 +45,11 @@ it('only the listed modules create files', () => {
     (path) => /(?<!\.test)\.ts$/.test(path) && imports.test(readFileSync(join(root, path), 'utf8')),
   )
   expect(writers.sort()).toEqual([
-    // These two write no secrets, and a Prometheus exporter must read the first.
+    // It has no secrets, and a Prometheus exporter must read it.
     'cli/backup/metrics-file.ts',
+    // It opens files only for reading.
+    'cli/common/io/read-file.ts',
+    // It writes no secrets.
     'cli/doctor/host-checks.ts',
     // These use the mode 0600.
     'cli/profile/profile-commands.ts',
