@@ -67,7 +67,8 @@ export class MatchCounter {
 
   /**
    * Returns the counts for a new request, or undefined if they are unknown. If the topics are too large to read in time,
-   * it returns the totals of the caller's recent dry run, or else a partial count. No failure may prevent the erasure.
+   * it returns the totals of the caller's recent dry run, or its partial count if that is higher. No failure may prevent
+   * the erasure.
    */
   async count(query: CountQuery): Promise<ErasureMatches | undefined> {
     const { environment } = this.#context
@@ -85,7 +86,9 @@ export class MatchCounter {
     const dryRun = this.#dryRuns.get(id)
     this.#dryRuns.delete(id)
     const isUsable =
-      dryRun?.count.next === null && environment.monotonicMs() - dryRun.atMs < DRY_RUN_AGE_MS_MAX
+      dryRun?.count.next === null &&
+      environment.monotonicMs() - dryRun.atMs < DRY_RUN_AGE_MS_MAX &&
+      (dryRun.count.recordCount ?? 0) >= (fresh.recordCount ?? 0)
     const { recordCount, matchedKeys, isExact } = fresh.next !== null && isUsable ? dryRun.count : fresh
     if (recordCount === null || (recordCount === 0 && !isExact)) return undefined
     return { recordCount, keyCount: matchedKeys.size, isExact }

@@ -1,4 +1,5 @@
 import { writeFileSync } from 'node:fs'
+import { setTimeout } from 'node:timers/promises'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import type { ErasureSummary } from '../../../sdk/javascript/src/generated/paths.ts'
 import { runCli } from '../../../test/support/clients/run-cli.ts'
@@ -137,6 +138,21 @@ it('takes the totals of the dry run if its own count is too slow', async () => {
     counts(2, 1),
     counts(null, null, false),
   ])
+}, 60_000)
+
+it('ignores the totals of a dry run if its own partial count has found more', async () => {
+  const { api, write, erase } = await start()
+  await api.call('POST', '/v1/topics', { name: 'u' })
+  await api.call('POST', '/v1/erasures/preview', { keys: ['a'] })
+  await write('a', 'a')
+  // The first topic takes a whole page's time, and the second never ends.
+  const slow = vi
+    .spyOn(DelayedCopies.prototype, 'count')
+    .mockImplementation((topic) =>
+      topic === 't' ? setTimeout(1_100, { count: 0, isComplete: true }) : new Promise(() => {}),
+    )
+  onTestFinished(() => slow.mockRestore())
+  expect(await erase(['a'])).toMatchObject(counts(2, 0, false))
 }, 60_000)
 
 it('counts archived records, and starts a request while the archive is down', async () => {
