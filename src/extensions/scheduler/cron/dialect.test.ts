@@ -116,6 +116,15 @@ it.each<[Omit<ScheduleDefinition, 'target'>, string, boolean]>([
   expect(scheduleWarning(stored) !== null).toBe(hasWarning)
 })
 
+it.each([
+  ['0 9 29~ * *', '2027-01-29T09:00'],
+  ['0 9 * * 7~', '2027-01-03T09:00'],
+  ['0 9 * * 1,7/2', '2027-01-04T09:00'],
+])('the stored schedule %s, which has an open range, keeps running', (pattern, next) => {
+  const stored = { id: 'a', definition: { pattern, target: { topic: 'jobs' } }, endMs: null }
+  expect(nextRuns(parseStoredSchedule(stored, zones), Date.UTC(2027, 0), 1).map(textOf)).toEqual([next])
+})
+
 it('stores @every in a form that every release can read', () => {
   const patterns = ['@every 1w/1.5 H', '@every 1.5h/5m', 'CRON_TZ=UTC @every 7D']
   expect(patterns.map(normalizeEvery)).toEqual(['@every 7d/90m', '@every 1.5h/5m', 'CRON_TZ=UTC @every 7d'])

@@ -98,7 +98,8 @@ export class CronFieldParser {
     if (rest.length > 0) this.addError(rest[0]!.position, 'a cron range can have only one /step')
     const isHashed = /^H|~/.test(range!.text)
     const [first, last] = this.#parseRange(spec, range!, step !== undefined && !isHashed)
-    if (first > last) {
+    // Stored schedules can have an open range that starts after its implied end, such as the days `29~`.
+    if (first > last && /[-~]\w/.test(range!.text)) {
       const advice =
         isHashed || spec === YEAR_FIELD
           ? 'its start must not be after its end'
