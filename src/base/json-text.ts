@@ -14,7 +14,7 @@ export function jsonText(value: unknown): string | null {
 }
 
 /** Returns whether arrays and objects are nested more than `depth` levels deep. */
-export function isDeeperThan(value: unknown, depth: number): boolean {
+function isDeeperThan(value: unknown, depth: number): boolean {
   if (typeof value !== 'object' || value === null) return false
   return depth === 0 || Object.values(value).some((member) => isDeeperThan(member, depth - 1))
 }

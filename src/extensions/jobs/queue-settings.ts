@@ -181,7 +181,10 @@ export const PRIORITY_SCHEMA = withRequirement(
   `be an integer from -${PRIORITY_MAX} to ${PRIORITY_MAX}`,
 )
 
-/** Returns why the cluster cannot store a priority yet, or null. */
+/**
+ * Returns why the cluster cannot store a priority yet, or null. The routes must check it too: a leader of the previous
+ * release would write the extra bits over a job's flags.
+ */
 export function priorityError(
   { priority = 0 }: { priority?: number | undefined },
   featureLevel: number,

@@ -1,6 +1,5 @@
 import { unsharedCopy } from '../../base/bytes.ts'
 import { stringifyJson, verbatimJson } from '../../base/exact-json.ts'
-import { isDeeperThan } from '../../base/json-text.ts'
 import { parseRfc3339, TIMESTAMP_REQUIREMENT } from '../../base/rfc3339.ts'
 import {
   arrayOf,
@@ -17,7 +16,6 @@ import {
   PRIORITY_SCHEMA,
   RETRY_SCHEMA,
   TIMEOUT_BOUNDS,
-  VALUE_DEPTH_MAX,
   YEAR_MS,
 } from '../jobs/queue-settings.ts'
 import { DIALECT_NAMES } from './cron/dialect.ts'
@@ -203,8 +201,7 @@ export function validateSchedule(
   zones: TimeZoneCache,
 ): NamedSchedule | ScheduleError {
   const { payload, ...target } = definition.target
-  if (isDeeperThan(payload, VALUE_DEPTH_MAX))
-    return new ScheduleError(`target.payload is nested more than ${VALUE_DEPTH_MAX} levels deep`)
+  const value = payload === undefined ? undefined : unsharedCopy(stringifyJson(payload))
   if (Buffer.byteLength(stringifyJson(definition)) > DEFINITION_BYTES_MAX)
     return new ScheduleError(
       `the schedule definition exceeds the maximum of ${DEFINITION_BYTES_MAX} bytes of JSON`,
@@ -226,7 +223,6 @@ export function validateSchedule(
     return new ScheduleError(
       'a schedule with depends_on runs after its dependencies, so its pattern must be @manually (no run times of its own)',
     )
-  const value = payload === undefined ? undefined : unsharedCopy(stringifyJson(payload))
   return {
     id,
     definition: value === undefined ? definition : { ...definition, target: { ...target, value } },

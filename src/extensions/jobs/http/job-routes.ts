@@ -6,7 +6,7 @@ import { failWith, recheckAccess } from '../../../endpoint/http-problem.ts'
 import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import { definitionName, type Validated } from '../../../endpoint/json-schemas.ts'
 import type { RowKind } from '../../../state-machine/service/requests/relayed-rows.ts'
-import { VALUE_DEPTH_MAX } from '../queue-settings.ts'
+import { priorityError, VALUE_DEPTH_MAX } from '../queue-settings.ts'
 import type { JobAction, JobReport, NewJob } from '../state/job-commands.ts'
 import { truncateError } from '../state/leases/attempts.ts'
 import { jobSummaryJson, jobText, jsonTextResponse, leasedJobsText, rawJsonResponse } from './job-json.ts'
@@ -64,7 +64,7 @@ const enqueueJob = defineRoute('POST', '/v1/queues/:queue/jobs', {
   body: NEW_JOB_SCHEMA,
   responseSchemas: { 200: ENQUEUED_JOB_SCHEMA },
   async handle(request, queues: QueueFacade) {
-    const [job] = await enqueue(queues, request, [toNewJob(request.body, 'the job')])
+    const [job] = await enqueue(queues, request, [toNewJob(request.body, 'the job', queues.port)])
     return jsonResponse(200, job!)
   },
 })
@@ -74,7 +74,7 @@ const enqueueJobs = defineRoute('POST', '/v1/queues/:queue/job-batches', {
   body: JOB_BATCH_SCHEMA,
   responseSchemas: { 200: ENQUEUED_JOBS_SCHEMA },
   async handle(request, queues: QueueFacade) {
-    const jobs = request.body.jobs.map((job, index) => toNewJob(job, `jobs[${index}]`))
+    const jobs = request.body.jobs.map((job, index) => toNewJob(job, `jobs[${index}]`, queues.port))
     if (sumBy(jobs, ({ dependsOn }) => dependsOn?.length ?? 0) > REQUEST_DEPENDENCIES_MAX) {
       const detail = `the jobs have more than ${REQUEST_DEPENDENCIES_MAX} dependencies in total: split the batch`
       return jobProblem('invalid-dependency', detail)
@@ -102,13 +102,19 @@ export function jobRows(port: RowKind['port']): RowKind {
     prepare(queue, body: Validated<typeof NEW_JOB_SCHEMA>, ageMs) {
       // A delay counts from the insert.
       const job = body.delay_ms ? { ...body, delay_ms: body.delay_ms - ageMs } : body
-      return { partition: port.partitionOf(queue), change: { queue, job: toNewJob(job, 'the job') } }
+      return { partition: port.partitionOf(queue), change: { queue, job: toNewJob(job, 'the job', port) } }
     },
   }
 }
 
-/** Converts a job of a request, or ends the request if the payload exceeds a limit. */
-function toNewJob(job: Validated<typeof NEW_JOB_SCHEMA>, label: string): NewJob {
+/** Converts a job of a request, or ends the request if the job exceeds a limit. */
+function toNewJob(
+  job: Validated<typeof NEW_JOB_SCHEMA>,
+  label: string,
+  port: { featureLevel: number },
+): NewJob {
+  const tooWide = priorityError(job, port.featureLevel)
+  if (tooWide !== null) failWith(jobProblem('bad-request', tooWide))
   const { bytes, depth } = job.payload as RawJson
   if (bytes.length > VALUE_BYTES_MAX) {
     const detail = `the payload of ${label} has ${bytes.length} bytes, but the maximum is ${VALUE_BYTES_MAX}: store the data elsewhere and enqueue a reference to it`

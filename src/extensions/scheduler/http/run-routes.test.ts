@@ -1,8 +1,9 @@
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import type { LeasedJob } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { MemoryBroker } from '../../../../test/support/brokers/memory-broker.ts'
 import { openApiFetch } from '../../../../test/support/clients/openapi-fetch.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
+import { ServicePort } from '../../../state-machine/service/define-service.ts'
 import { jobService } from '../../jobs/service.ts'
 import { scheduler } from '../service.ts'
 import { runRoutes } from './run-routes.ts'
@@ -77,6 +78,33 @@ it.each([
     status,
     body: { detail: expect.stringContaining(text) },
   })
+})
+
+it('counts the depth of a payload in its text, where a duplicate key hides nothing', async () => {
+  const payload = `{"a":${'['.repeat(128)}${']'.repeat(128)},"a":1}`
+  const response = await fetch(`${broker.httpUrl}/v1/schedules/invalid`, {
+    method: 'PUT',
+    headers: { 'content-type': 'application/json' },
+    body: `{"pattern":"@manually","target":{"queue":"reports","payload":${payload}}}`,
+  })
+  expect(await response.text()).toContain('levels deep')
+})
+
+it('forwards no wide priority to a leader that may run the previous release', async () => {
+  await request('PUT', '/queues/wide', {})
+  // The state machines stay at level 2, so they accept any priority, as that release does.
+  const level = vi.spyOn(ServicePort.prototype, 'featureLevel', 'get').mockReturnValue(1)
+  onTestFinished(() => level.mockRestore())
+  const job = { payload: 1, priority: 100 }
+  const rejection = {
+    status: 400,
+    body: { detail: expect.stringContaining('until the upgrade is finalized') },
+  }
+  expect([
+    await request('POST', '/queues/wide/jobs', job),
+    await request('POST', '/queues/wide/job-batches', { jobs: [job] }),
+    await request('PUT', '/schedules/wide', { pattern: '@manually', target: { queue: 'wide', ...job } }),
+  ]).toMatchObject([rejection, rejection, rejection])
 })
 
 it.each(['schedule_id', 'scheduled_for', 'run_id', 'run', 'runKey'])(

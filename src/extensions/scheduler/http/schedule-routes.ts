@@ -1,4 +1,5 @@
 import { calendarMs } from '../../../base/environment.ts'
+import { isJson } from '../../../base/json-syntax.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { loadLocales } from '../../../base/time-zone.ts'
 import { parseVersionCondition } from '../../../endpoint/conditional-requests.ts'
@@ -10,6 +11,7 @@ import { ownershipFields } from '../../../model/security/owner.ts'
 import { textHeader } from '../../../protocol/record-fields.ts'
 import { trimPage } from '../../../state-machine/service/requests/acl-filtered-pagination.ts'
 import { defineCrudRoutes, defineListRoute } from '../../../state-machine/service/requests/crud-routes.ts'
+import { priorityError, VALUE_DEPTH_MAX } from '../../jobs/queue-settings.ts'
 import { dueTime } from '../cron/next-run.ts'
 import { normalizeEvery } from '../cron/parse-schedule.ts'
 import { ScheduleError } from '../cron/schedule-error.ts'
@@ -191,6 +193,8 @@ async function saveAll(
   const owned = validateSchedules(inputs).map((schedule) => {
     const owner = schedules.port.authorize(request, scheduleOwnerPermissions(schedule.definition))
     validateHeaders(schedules, schedule)
+    const tooWide = priorityError(schedule.definition.target, schedules.port.featureLevel)
+    if (tooWide !== null) failWith(schedulerProblem('bad-request', `schedule ${schedule.id}: ${tooWide}`))
     return owner === undefined ? schedule : { ...schedule, owner }
   })
   await schedules.requireTargets(owned, request)
@@ -225,6 +229,9 @@ function validateSchedules(inputs: ScheduleInputs): readonly NamedSchedule[] {
       const location = named.position === null ? '' : ` (at character ${named.position + 1} of the pattern)`
       return reject(`schedule ${id}: ${named.message}${location}`)
     }
+    const { queue, value } = named.definition.target
+    if (queue !== undefined && value != null && !isJson(Buffer.from(value), VALUE_DEPTH_MAX))
+      return reject(`schedule ${id}: target.payload is nested more than ${VALUE_DEPTH_MAX} levels deep`)
     if (byId.has(id)) return reject(`schedule ${id} appears more than once in the request`)
     byId.set(id, named)
   }

@@ -42,6 +42,7 @@ export interface RowResults {
 /** The way to the partitions of a service that applies rows. */
 export interface RelayPort {
   readonly allPartitions: readonly number[]
+  readonly featureLevel: number
   partitionOf(key: string): number
   relay(partition: number, command: RelayCommand): Promise<RowResults | OutboxRejection | Rejected>
 }
