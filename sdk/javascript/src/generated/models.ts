@@ -1399,6 +1399,8 @@ export type WebhookState = {
   /** Why delivery is paused, such as a permission that the owner has lost. Omitted otherwise. */
   "blockedReason"?: string
   "missed"?: WebhookMissed
+  /** Why the filter can select the wrong records, and how to fix it. */
+  "warning"?: string
 }
 
 /** The amount added to the counter in the requested time window. */

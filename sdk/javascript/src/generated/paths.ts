@@ -4409,6 +4409,8 @@ export type WebhookState = {
   /** Why delivery is paused, such as a permission that the owner has lost. Omitted otherwise. */
   "blocked_reason"?: string
   "missed"?: WebhookMissed
+  /** Why the filter can select the wrong records, and how to fix it. */
+  "warning"?: string
 }
 
 /** A webhook's definition and delivery status. */

@@ -115,6 +115,11 @@ function Diagnosis({ webhook }: Props) {
         </Notice>
       )}
       {webhook.state.missed && <MissedNotice missed={webhook.state.missed} />}
+      {webhook.state.warning && (
+        <Notice tone="warning" title="The filter is not exact">
+          {webhook.state.warning}
+        </Notice>
+      )}
       {failingSince && <LatestFailure webhook={webhook} />}
       {missing.length > 0 && (
         <Notice tone="warning" title={`Topic not found: ${missing.join(', ')}`}>

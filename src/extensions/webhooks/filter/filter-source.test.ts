@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import fc from '../../../../test/support/data/seeded-fast-check.ts'
 import { parseJson } from '../../../base/exact-json.ts'
+import { WebhookMachine } from '../state/webhook-machine.ts'
 import { toStoredSources } from './filter-source.ts'
 import { ParsedRecord } from './parsed-record.ts'
 import { RecordFilter, type RecordFilterSettings } from './record-filter.ts'
@@ -35,6 +36,27 @@ it('keeps delivering to a filter whose ID an earlier release has rounded, until 
   expect(matches(stored, 1234567890123456789n)).toBe(true)
   expect(toStoredSources(sent(condition), 2, stored)).toEqual(stored)
   expect(matches(toStoredSources(sent(condition), 2), 1234567890123456789n)).toBe(false)
+})
+
+it('warns about a filter whose ID an earlier release has rounded, until it is saved as the warning says', () => {
+  const old = JSON.parse('{"filter":[{"path":"$.id","in":[1234567890123456789]}]}')
+  const saved = (id: string) => toStoredSources(sent(`"path":"$.id","in":[${id}]`), 2, old)
+  const filters = {
+    old,
+    exact: saved('1234567890123456789'),
+    round: saved('1234567890123456800.0'),
+    small: saved('1'),
+  }
+  const machine = new WebhookMachine()
+  for (const [id, filter] of Object.entries(filters)) {
+    const definition = { url: 'https://example.com', topics: ['events'], all_tenants: true, ...filter }
+    const webhook = { id, version: '1', definition, secrets: [], pause: null, failingSinceMs: null }
+    machine.store.apply({ kind: 'webhook', webhook })
+  }
+  expect([...machine.healthWarnings()].filter((warning) => warning !== null)).toMatchObject([
+    { name: 'old', condition: { kind: 'webhook-filter-rounded' } },
+  ])
+  expect([0n, 1n].map((step) => matches(filters.round, 1234567890123456800n + step))).toEqual([true, false])
 })
 
 it('stores no text at feature level 1, and rejects a filter that needs it', () => {

@@ -6,7 +6,8 @@
 import { unsharedCopy } from '../../../base/bytes.ts'
 import { parseOpaqueJson, stringifyJson } from '../../../base/exact-json.ts'
 import { badRequest } from '../http/problems.ts'
-import type { FilterCondition, RecordFilterSettings } from './record-filter.ts'
+import type { RecordFilterSettings } from './record-filter.ts'
+import { hasRoundedFilter } from './rounded-filter.ts'
 import { toSentScope } from './tenant-scope.ts'
 
 /** The feature level from which a definition can have `filter_source` and `projection_source`. */
@@ -25,7 +26,7 @@ export function toStoredSources<Definition extends RecordFilterSettings>(
   const isUnchanged =
     previous.filter_source === undefined &&
     stringifyJson(filter) === JSON.stringify(toSentScope(previous).filter)
-  const needsDigits = !isUnchanged && filter?.some(hasLargeNumber) === true
+  const needsDigits = !isUnchanged && hasRoundedFilter(sent)
   if (needsDigits && featureLevel < FILTER_SOURCE_LEVEL)
     throw badRequest(
       'a webhook filter can compare numbers above 2^53 only after the upgrade is finalized: run `millrace cluster features --upgrade`',
@@ -38,12 +39,6 @@ export function toStoredSources<Definition extends RecordFilterSettings>(
   const sources = { filter_source: sourceOf(filter, needsDigits), projection_source: sourceOf(projection) }
   // The copy omits undefined fields, and does not retain the request's text.
   return JSON.parse(JSON.stringify({ ...sent, ...sources }))
-}
-
-function hasLargeNumber(condition: FilterCondition): boolean {
-  return Object.values(condition)
-    .flat()
-    .some((operand) => typeof operand === 'number' && Math.abs(operand) > Number.MAX_SAFE_INTEGER)
 }
 
 /** Restores the filter and the projection of a stored definition as the client sent them. */

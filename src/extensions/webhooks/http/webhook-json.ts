@@ -2,6 +2,7 @@ import type { JsonOf } from '../../../endpoint/json-schemas.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
 import { mapCredentials, REDACTED } from '../credentials.ts'
 import { toSentSources } from '../filter/filter-source.ts'
+import { hasRoundedFilter, ROUNDED_FILTER_CONDITION } from '../filter/rounded-filter.ts'
 import { toSentScope } from '../filter/tenant-scope.ts'
 import { publicKeyOf } from '../message/signatures.ts'
 import type { WebhookState } from '../state/commands.ts'
@@ -15,6 +16,8 @@ import type { WEBHOOK_SCHEMA } from './webhook-schemas.ts'
  * revealing too much of it.
  */
 const HINTED_SECRET_LENGTH_MIN = 16
+
+const ROUNDED_FILTER_WARNING = `An earlier release rounded a number in the filter, so it can select the records of another ID. ${ROUNDED_FILTER_CONDITION.nextStep}`
 
 /** The parts of a webhook's HTTP representation that do not come from the state machine. */
 interface WebhookJsonExtras {
@@ -71,6 +74,7 @@ export function webhookJson(
       failed: status?.failed ?? 0,
       dead: status?.dead ?? 0,
       ...(missed && { missed: { ...missedJson(missed), unread: missed.unreadCount } }),
+      ...(hasRoundedFilter(webhook.definition) && { warning: ROUNDED_FILTER_WARNING }),
       ...ownershipFields(webhook.owner, denial),
     },
   }

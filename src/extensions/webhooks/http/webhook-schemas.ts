@@ -64,7 +64,11 @@ const MISSED = exactObject('WebhookMissed', {
 
 const STATE = exactObject('WebhookState', {
   ...withOptional(
-    { ...ownershipProperties('delivery'), missed: MISSED },
+    {
+      ...ownershipProperties('delivery'),
+      missed: MISSED,
+      warning: string('Why the filter can select the wrong records, and how to fix it.'),
+    },
     {
       status: { type: 'string', enum: ['active', 'paused', 'disabled'] },
       reason: {

@@ -29,6 +29,7 @@ import type { ServiceSample } from '../../../state-machine/service/status/servic
 import { WEBHOOK_ATTEMPTS_TOPIC } from '../attempts-topic.ts'
 import { deadLetterOrigin, webhookDeadLetterTopic } from '../dead-letter-topic.ts'
 import { subscribedTopics, TENANT_WEBHOOKS_MAX } from '../definition.ts'
+import { hasRoundedFilter, ROUNDED_FILTER_CONDITION } from '../filter/rounded-filter.ts'
 import { isUnscoped, UNSCOPED_CONDITION } from '../filter/tenant-scope.ts'
 import { webhookDenialReason } from '../permissions.ts'
 import { isStatusEventOf, statusEffect, statusTopicOf } from '../status-events.ts'
@@ -269,6 +270,7 @@ export class WebhookMachine
     yield* undeliveredWarnings(this.store)
     for (const [name, { webhook }] of this.store.entries()) {
       yield isUnscoped(webhook.definition) ? { condition: UNSCOPED_CONDITION, name } : null
+      if (hasRoundedFilter(webhook.definition)) yield { condition: ROUNDED_FILTER_CONDITION, name }
       yield ambiguousZoneWarning('webhook', name, webhook.definition.rate_limit?.zone)
     }
   }
