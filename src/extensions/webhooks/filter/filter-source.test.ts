@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import fc from '../../../../test/support/data/seeded-fast-check.ts'
 import { parseJson } from '../../../base/exact-json.ts'
+import { webhookJson } from '../http/webhook-json.ts'
 import { WebhookMachine } from '../state/webhook-machine.ts'
 import { toStoredSources } from './filter-source.ts'
 import { ParsedRecord } from './parsed-record.ts'
@@ -52,6 +53,8 @@ it('warns about a filter whose ID an earlier release has rounded, until it is sa
     const definition = { url: 'https://example.com', topics: ['events'], all_tenants: true, ...filter }
     const webhook = { id, version: '1', definition, secrets: [], pause: null, failingSinceMs: null }
     machine.store.apply({ kind: 'webhook', webhook })
+    const { state } = webhookJson({ webhook } as never, { port: {} } as never)
+    expect(state.warning !== undefined).toBe(id === 'old')
   }
   expect([...machine.healthWarnings()].filter((warning) => warning !== null)).toMatchObject([
     { name: 'old', condition: { kind: 'webhook-filter-rounded' } },
