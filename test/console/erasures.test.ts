@@ -23,6 +23,11 @@ test('counts and erases the keys of a file, and shows the status', async () => {
   await ui.see(/Records removed\s*2/)
   await ui.see(/Keys that matched no record\s*1/)
   await ui.audit('erasure')
+  await ui.page.goBack()
+  const list = ui.page.getByRole('region', { name: 'Erasures table' })
+  await ui.see('Done, some keys not found', list)
+  const [table, visible] = await Promise.all([list.getByRole('table').boundingBox(), list.boundingBox()])
+  expect(table!.width, 'the counts are in view').toBeLessThanOrEqual(visible!.width)
 })
 
 test('rejects a UTF-16 file, names a padded key, and does not show an empty erasure as done', async () => {

@@ -53,7 +53,6 @@ function ErasureList() {
           { header: 'ID', cell: ({ id }) => <a href={href(['erasures', id])}>{id}</a> },
           { header: 'State', cell: (erasure) => <RequestState {...erasure} /> },
           { header: 'Requested', cell: ({ created_at_ms }) => <Time value={created_at_ms} /> },
-          { header: 'Owner', cell: ({ owner }) => owner },
           { header: 'Keys', kind: 'number', cell: ({ key_count }) => key_count ?? 'Service state' },
           { header: 'Topics', kind: 'number', cell: ({ topic_count }) => topic_count },
           {

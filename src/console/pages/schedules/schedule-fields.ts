@@ -185,7 +185,8 @@ export const FIELD_GROUPS: Readonly<Record<string, FieldRows>> = {
       },
       {
         path: 'target.priority',
-        label: 'Priority (-255 to 255)',
+        label: 'Priority',
+        hint: 'From -255 to 255. Higher priorities start first.',
         flag: 'priority',
         codec: NUMBER,
         when: isJob,
