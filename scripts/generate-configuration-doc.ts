@@ -129,8 +129,8 @@ writePage('docs/reference/configuration.md', [
   'Set broker configs at startup with `--set name=value`, or in a properties file (`--config FILE`) with the syntax\n' +
     "of Kafka's server.properties. You can change dynamic configs at runtime with `millrace config set`.",
   'Millrace accepts every Kafka 4.3 config name and reports it to clients as Kafka does. Some Kafka configs have\n' +
-    'no effect, and are listed with the reason. Other settings of Kafka 3 and 4, such as those of ZooKeeper and of',
-  'plugins, are ignored with a warning. An unknown name stops the broker from starting.',
+    'no effect, and are listed with the reason. Other settings of Kafka 3 and 4, such as those of ZooKeeper and of\n' +
+    "Kafka's own plugins, are ignored with a warning. An unknown name stops the broker from starting.",
   '## Essential configs',
   `A local broker needs no configuration, and most deployments need only these ${ESSENTIAL_NAMES.length} configs.\n` +
     '[`millrace security init`](../operations/security.md) writes the security configs for you. The\n' +
