@@ -48,7 +48,7 @@ it.each([
   ['ftp://id.example/keys', false],
   ['keys.json', false],
 ])('validates the JWKS URL %s (accepted: %s)', (url, isAccepted) => {
-  const parse = () => BrokerOptions.from({ 'listener.name.in.sasl.oauthbearer.jwks.endpoint.url': url })
+  const parse = () => BrokerOptions.from({ 'listener.name.http.sasl.oauthbearer.jwks.endpoint.url': url })
   if (isAccepted) parse()
   else expect(parse).toThrow('Value must be an https URL')
 })

@@ -16,7 +16,12 @@ import {
   parseListenerAddress,
   validateHostAndPort,
 } from './host-and-port.ts'
-import { ListenerOptionValues, parseListenerOptionName } from './listener-options.ts'
+import {
+  LISTENER_PREFIX,
+  ListenerOptionValues,
+  optionNamesLike,
+  parseListenerOptionName,
+} from './listener-options.ts'
 import {
   isWildcard,
   type ListenerOptions,
@@ -80,7 +85,7 @@ export class BrokerOptions {
       if (isBrokerOption(name)) continue
       const option = parseListenerOptionName(name)
       const parsed = option === null ? null : parseOption(name, brokerOptions[option], text)
-      if (parsed === null) errors.push(unknownOptionMessage(name, Object.keys(brokerOptions)))
+      if (parsed === null) errors.push(unknownOptionMessage(name, optionNamesLike(name)))
       else if ('error' in parsed) errors.push(parsed.error)
     }
     const values: Record<string, unknown> = {}
@@ -287,7 +292,24 @@ export class BrokerOptions {
     return ms * Math.max(1, this.get('raft.election.timeout.ms') / defaultMs)
   }
 
+  #validateListenerPrefixes(errors: string[]): void {
+    // Brokers can share a file, so the protocol map may also name the listeners of others.
+    const known = [
+      ...this.#protocols.keys(),
+      ...(this.get('controller.listener.names') ?? []),
+      ...NON_KAFKA_LISTENERS,
+    ].map((name) => name.toLowerCase())
+    for (const name of this.#texts.keys()) {
+      const listener = LISTENER_PREFIX.exec(name)?.[1]
+      if (listener !== undefined && !known.includes(listener))
+        errors.push(
+          `Unknown configuration ${name}; replace ${listener} with the lower-case name of a listener: ${known.join(', ')}`,
+        )
+    }
+  }
+
   #validate(errors: string[]): void {
+    this.#validateListenerPrefixes(errors)
     if (this.listeners.length === 0)
       errors.push('listeners: at least one listener is required, such as PLAINTEXT://127.0.0.1:9092')
     for (const { name } of this.listeners) {

@@ -10,18 +10,25 @@ const PREFIX = 'listener.name.'
 /** The SASL mechanisms that can appear in the name of a per-listener option. */
 const MECHANISMS = ['plain', 'scram-sha-256', 'scram-sha-512', 'oauthbearer', 'gssapi'] as const
 const PER_LISTENER_OPTION_PATTERN = /^(?:ssl|sasl)\.|^connections\.max\.reauth\.ms$/
+/** Matches what precedes the option in a per-listener name, and captures the listener. */
+export const LISTENER_PREFIX = new RegExp(`^listener\\.name\\.([^.]+)\\.(?:(?:${MECHANISMS.join('|')})\\.)?`)
+
+/** Returns the valid names that have the same listener prefix as `name`, if any. */
+export function optionNamesLike(name: string): string[] {
+  const prefix = LISTENER_PREFIX.exec(name)?.[0] ?? ''
+  return Object.keys(brokerOptions)
+    .map((option) => prefix + option)
+    .filter(brokerOptionDefinitionOf)
+}
 
 /**
  * Returns the option in a name such as `listener.name.external.scram-sha-256.sasl.jaas.config`, or null if
  * the name has another form or the option cannot be set per listener.
  */
 export function parseListenerOptionName(name: string): BrokerOptionName | null {
-  if (!name.startsWith(PREFIX)) return null
-  const end = name.indexOf('.', PREFIX.length)
-  if (end < 0) return null
-  const rest = name.slice(end + 1)
-  const mechanism = MECHANISMS.find((candidate) => rest.startsWith(`${candidate}.`)) ?? null
-  const option = mechanism === null ? rest : rest.slice(mechanism.length + 1)
+  const prefix = LISTENER_PREFIX.exec(name)?.[0]
+  if (prefix === undefined) return null
+  const option = name.slice(prefix.length)
   return isBrokerOption(option) && PER_LISTENER_OPTION_PATTERN.test(option) ? option : null
 }
 

@@ -509,12 +509,33 @@ describe('startup settings', () => {
       ['authorizer.clas.name', 'authorizer.class.name'],
       ['Super.Users', 'super.users'],
       ['log_retention_hours', 'log.retention.hours'],
+      ['listener.name.ssl.ssl.clint.auth', 'listener.name.ssl.ssl.client.auth'],
     ])('rejects the unknown setting %s with its line and the nearest name', (name, nearest) => {
       const config = join(testDirectory(), 'typo.properties')
       writeFileSync(config, `# ours\n${name}=1\n`)
       expect(() => buildBrokerOptions(resolveStartupSettings({ config }))).toThrow(
         `${config}:2: Unknown configuration ${name}; did you mean ${nearest}`,
       )
+    })
+
+    it('rejects a setting for a listener that does not exist, which would have no effect', () => {
+      const build = (listener: string) => () =>
+        buildBrokerOptions(
+          resolveStartupSettings({
+            set: {
+              listeners: 'EXTERNAL://127.0.0.1:9093',
+              'listener.security.protocol.map': 'EXTERNAL:PLAINTEXT,OTHER:SSL',
+              'controller.listener.names': 'CONTROLLER',
+              [`listener.name.${listener}.ssl.client.auth`]: 'required',
+            },
+          }),
+        )
+      for (const listener of ['extrnal', 'EXTERNAL', 'ssl'])
+        expect(build(listener)).toThrow(
+          `replace ${listener} with the lower-case name of a listener: external, other`,
+        )
+      for (const listener of ['external', 'other', 'controller', 'http'])
+        expect(build(listener)).not.toThrow()
     })
 
     it.each([
