@@ -1,7 +1,9 @@
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import type { DelayedPage } from '../../../sdk/javascript/src/generated/paths.ts'
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
 import { jsonOf, runCli } from '../../../test/support/clients/run-cli.ts'
 import { delayedService } from '../../extensions/delayed/service.ts'
+import { DelayedMachine } from '../../extensions/delayed/state/delayed-machine.ts'
 
 let broker: MemoryBroker
 beforeAll(async () => {
@@ -58,4 +60,31 @@ it('millrace delayed lists, counts and cancels pending records', async () => {
     expect.stringContaining('delay topic delay.orders has no pending record with schedule ID 0-1'),
   ])
   expect(exitCode).not.toBe(0)
+})
+
+it('pages by due time if the leader runs release 0.1, which ignores the position of the page', async () => {
+  await runCli(broker.port, 'topic create mixed --delay --partitions 1')
+  const input = [5, 3, 4, 1, 2].map((day) => `{"value":"v","headers":{"deliver-after":"${day}d"}}\n`)
+  await runCli(broker.port, 'produce delay.mixed --from-json', { input })
+  const read = async (cursor: string) =>
+    (await (
+      await fetch(`${broker.httpUrl}/v1/delayed/delay.mixed?limit=2&cursor=${cursor}`)
+    ).json()) as DelayedPage
+  await expect.poll(() => read('')).toMatchObject({ waiting: 5 })
+  const { query } = DelayedMachine.prototype
+  const spy = vi.spyOn(DelayedMachine.prototype, 'query')
+  onTestFinished(() => spy.mockRestore())
+  spy.mockImplementation(function (this: DelayedMachine, { first: _first, ...known }) {
+    return query.call(this, known)
+  })
+  const first = await read('')
+  const second = await read(first.next!)
+  const last = await read(second.next!)
+  expect([first, second, last].map(({ records }) => records.map(({ offset }) => offset))).toEqual([
+    [3, 4],
+    [1, 2],
+    [0],
+  ])
+  expect(last.next).toBeNull()
+  expect(spy).toHaveBeenCalled()
 })

@@ -135,21 +135,21 @@ const listDelayed = defineRoute('GET', '/v1/delayed/:topic', {
     let found: (PartitionPage['records'][number] & { readonly partition: number })[] = []
     for (const { queue, startOffset } of totals.filter(({ count }) => limit > 0 && count > 0)) {
       const { partition } = queue
-      // One extra record detects a next page.
-      const query = {
-        queue,
-        startOffset,
-        countMax: limit + 1,
-        ...(cursor && { first: firstAt(cursor, partition) }),
-      }
-      for (let fromOffset: number | undefined = 0; fromOffset !== undefined && !aborted.aborted; ) {
-        const page = await read({ ...query, fromOffset })
+      const first = firstAt(cursor, partition)
+      for (let fromOffset: number | null = 0; fromOffset !== null && !aborted.aborted; ) {
+        // One extra record detects a next page.
+        const page = await read({ queue, startOffset, fromOffset, countMax: limit + 1, first })
+        // A leader of release 0.1 ignores `first`, and returns the next records by offset.
+        const { nextOffset = page.records.length > limit ? page.records.at(-1)!.offset + 1 : null } = page
+        const listed = page.records.filter(
+          ({ dueMs, offset }) => (dueMs - first.dueMs || offset - first.offset) >= 0,
+        )
         // The sort is stable, so equal due times stay in the order of partition and offset.
         found = found
-          .concat(page.records.map((record) => ({ ...record, partition })))
+          .concat(listed.map((record) => ({ ...record, partition })))
           .sort((a, b) => a.dueMs - b.dueMs)
           .slice(0, limit + 1)
-        fromOffset = page.nextOffset
+        fromOffset = nextOffset
         await sleep(port.environment!, 0)
       }
     }
@@ -167,6 +167,7 @@ const listDelayed = defineRoute('GET', '/v1/delayed/:topic', {
 
 /** Returns where a page starts in one partition. The cursor has the due time, partition and offset of a record. */
 function firstAt(cursor: string, partition: number) {
+  if (cursor === '') return { dueMs: Number.MIN_SAFE_INTEGER, offset: 0 }
   const [dueMs = 0, cursorPartition = 0, offset = 0] = cursor.split('_').map(Number)
   if (partition === cursorPartition) return { dueMs, offset }
   return { dueMs, offset: partition < cursorPartition ? Number.MAX_SAFE_INTEGER : 0 }

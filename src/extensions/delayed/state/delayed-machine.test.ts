@@ -66,6 +66,11 @@ it('lists the records that are due first, and examines a long queue in steps', (
   expect(machine.query({ ...query, fromOffset: 20_000 })).toEqual({
     count: 20_003,
     records: [{ name: '3-20001', offset: 20_001, dueMs: 10_000 }],
+    nextOffset: null,
+  })
+  // A broker of the previous release pages by offset.
+  expect(machine.query({ ...NEXT_PAGE, fromOffset: 1, countMax: 3 })).toMatchObject({
+    records: [{ offset: 1 }, { offset: 2 }, { offset: 3 }],
   })
 })
 

@@ -52,7 +52,7 @@ export interface PendingRecordsQuery {
   readonly startOffset: number
   readonly fromOffset: number
   readonly countMax: number
-  /** Omits the records that sort before this one. */
+  /** Omits the records that sort before this one. Release 0.1 does not send it, and pages by offset. */
   readonly first?: DueOrder
 }
 
@@ -68,13 +68,14 @@ interface PendingRecordSummary extends DueOrder {
 
 /**
  * The reply to a query (the partition's total of pending records, one page of them, and the next `fromOffset`
- * if more remain) or to a cancel command (whether a record was cancelled).
+ * or null) or to a cancel command (whether a record was cancelled).
  */
 export type DelayedReply =
   | {
       readonly count: number
       readonly records: readonly PendingRecordSummary[]
-      readonly nextOffset?: number
+      /** Missing if the page is in the order of offsets, as from a leader of release 0.1. */
+      readonly nextOffset?: number | null
     }
   | { readonly isCancelled: boolean }
 
@@ -144,21 +145,21 @@ export class DelayedMachine
   query({ queue: id, startOffset, fromOffset, countMax, first }: PendingRecordsQuery): DelayedReply {
     const queue = this.#queues.get(id)
     if (queue === undefined) return { count: 0, records: [] }
-    const rows = queue.rowsFrom(startOffset, fromOffset, countMax === 0 ? 0 : ROWS_PER_QUERY)
+    const rows = queue.rowsFrom(startOffset, fromOffset, first === undefined ? countMax : ROWS_PER_QUERY)
     const page: DueOrder[] = []
     for (let index = 0; index < rows.length; index += 2) {
       const offset = rows[index]!
       const dueMs = rows[index + 1]!
       if (first !== undefined && (dueMs - first.dueMs || offset - first.offset) < 0) continue
       if (page.length === countMax && dueMs >= page.at(-1)!.dueMs) continue
-      const rank = partitionPoint(page, (other) => other.dueMs <= dueMs)
+      const rank = partitionPoint(page, (other) => first === undefined || other.dueMs <= dueMs)
       page.splice(rank, 0, { offset, dueMs })
       if (page.length > countMax) page.pop()
     }
     return {
       count: queue.countFrom(startOffset),
       records: page.map((row) => ({ name: queue.scheduleIdOf(row.offset), ...row })),
-      ...(rows.length === 2 * ROWS_PER_QUERY && { nextOffset: rows.at(-2)! + 1 }),
+      ...(first && { nextOffset: rows.length === 2 * ROWS_PER_QUERY ? rows.at(-2)! + 1 : null }),
     }
   }
 
