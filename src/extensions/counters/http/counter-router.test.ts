@@ -97,6 +97,7 @@ describe('counter HTTP API', () => {
     ['POST', 'a%20b', { name: 'a' }, 'namespace must be a valid topic name'],
     ['POST', 'a', { name: '\ud83d' }, 'valid Unicode characters, contain no control characters'],
     ['GET', 'a/100%', undefined, 'write a literal % as %25'],
+    ['GET', 'a/a?window=1500ms', undefined, 'in whole seconds'],
     ['GET', 'a/a?window=soon', undefined, 'window must be a duration'],
     ['GET', `a/${'a'.repeat(201)}`, undefined, 'name must have 1 to 200'],
   ])('rejects an invalid request: %s %s %j', async (method, path, body, detail) => {

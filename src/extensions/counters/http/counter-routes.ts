@@ -176,8 +176,9 @@ const getCounter = defineRoute('GET', '/v1/counters/:namespace/:name', {
 export function parseWindowSeconds(duration: string | undefined): number | null {
   if (duration === undefined) return null
   const ms = parseLimitDurationMs(duration)
-  if (ms !== null) return Math.ceil(ms / 1_000)
-  const detail = 'the counter window must be a duration such as 10s, 5m, 1h or 30d, up to 366d'
+  if (ms !== null && ms % 1_000 === 0) return ms / 1_000
+  const detail =
+    'the counter window must be a duration such as 10s, 5m, 1h or 30d, in whole seconds and up to 366d'
   return failWith(counterProblem('bad-request', detail))
 }
 
