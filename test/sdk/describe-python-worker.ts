@@ -92,7 +92,7 @@ function testChildren(): void {
   })
 
   it('replaces a child after a number of tasks or an amount of memory', async (context) => {
-    const limits = ['--max-tasks-per-child', '3', '--max-memory-per-child', '150']
+    const limits = ['--max-tasks-per-child', '3', '--max-memory-per-child', '150MiB']
     const { worker, enqueue, ended } = await start(context, 'spike', ...limits)
     const traceparent = `00-${'7'.padStart(32, '0')}-${'1'.repeat(16)}-01`
     const ids = []
@@ -186,7 +186,7 @@ function testReports(): void {
   })
 
   it.for(['processes', 'threads'])('reports each final failure once, with %s', async (pool, context) => {
-    const { worker, enqueue, ended, run, tracked } = await start(context, '-P', pool, '--stop-timeout', '0')
+    const { worker, enqueue, ended, run, tracked } = await start(context, '-P', pool, '--stop-timeout', '0s')
     context.expect((await run('decline', {}, TWO_ATTEMPTS)).attempts).toMatchObject([
       { error_type: 'Declined', log: 'hook\nlast: False' },
       { error_type: 'Declined', log: 'hook\nlast: True' },

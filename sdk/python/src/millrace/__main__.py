@@ -6,6 +6,7 @@ import importlib
 import logging
 import math
 import os
+import re
 import signal
 import sys
 import threading
@@ -22,6 +23,28 @@ from ._task_workers import task_workers
 from ._tasks import declared_tasks
 from ._worker import AsyncWorker, Pool
 from .errors import MillraceError
+
+_UNIT_SECONDS = {"ms": 0.001, "min": 60, "s": 1, "m": 60, "h": 3_600, "d": 86_400, "w": 604_800}
+_NUMBER = r"(\d+(?:\.\d+)?) ?"
+
+
+def duration(text: str) -> float:
+    """Parses a duration as docs/reference/units.md spells it, or a number, into seconds."""
+    if re.match(rf"{_NUMBER}M(?![a-zA-Z])", text):
+        raise argparse.ArgumentTypeError(f"{text} could mean minutes (m) or months (30d each)")
+    iso = re.fullmatch(r"P(\d+W)?(\d+D)?(?:T(\d+H)?(\d+M)?([\d.]+S)?)?", text)
+    parts, part = "".join(iso.groups("")) if iso else text, rf"{_NUMBER}({'|'.join(_UNIT_SECONDS)}) ?"
+    if not re.fullmatch(f"(?:{part})+", parts.lower()):
+        return float(text)
+    return sum(float(count) * _UNIT_SECONDS[unit] for count, unit in re.findall(part, parts.lower()))
+
+
+def size(text: str) -> float:
+    """Parses a size as docs/reference/units.md spells it, or a number of mebibytes, into bytes."""
+    match = re.fullmatch(rf"{_NUMBER}(?i:([kmgtp])(i?)B?)", text)
+    if match is None or re.search("[KMGTP]b", text):
+        return int(text) * 2**20
+    return float(match[1]) * (1024.0 if match[3] else 1000.0) ** ("kmgtp".index(match[2].lower()) + 1)
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -43,9 +66,9 @@ def _parser() -> argparse.ArgumentParser:
         help="run tasks in child processes, or in threads and one event loop (default: %(default)s)",
     )
     add("--max-tasks-per-child", type=int, metavar="N", help="replace a child process after N tasks")
-    add("--max-memory-per-child", type=int, metavar="MIB", help="replace a child that has used MIB mebibytes")
-    add("--lease", type=float, metavar="SECONDS", help="time until a dead worker's jobs return (default: 30)")
-    add("--stop-timeout", type=float, metavar="SECONDS", help="time for tasks to finish (default: 30)")
+    add("--max-memory-per-child", type=size, metavar="SIZE", help="replace a child above this, such as 1GiB")
+    add("--lease", type=duration, metavar="TIME", help="when a dead worker's jobs return (default: 30s)")
+    add("--stop-timeout", type=duration, metavar="TIME", help="time for tasks to finish (default: 30s)")
     return parser
 
 
@@ -59,7 +82,7 @@ def main() -> int:
     if descriptor := os.environ.pop(SOCKET_VARIABLE, None):
         pool = ChildPool(int(descriptor))
     elif arguments.pool == "processes":
-        pool = ProcessPool(arguments.concurrency, limits[0] or math.inf, (limits[1] or math.inf) * 2**20)
+        pool = ProcessPool(arguments.concurrency, limits[0] or math.inf, limits[1] or math.inf)
     sys.path.insert(0, os.getcwd())
     if arguments.settings:
         os.environ["DJANGO_SETTINGS_MODULE"] = arguments.settings

@@ -327,6 +327,7 @@ class ScheduleState:
     last_run: Run | None
     owner: str | None
     blocked_reason: str | None
+    warning: str | None = None
 
 
 @dataclass(frozen=True)
@@ -370,6 +371,7 @@ class WebhookState:
     owner: str | None
     blocked_reason: str | None
     missed: WebhookMissed | None = None
+    warning: str | None = None
 
 
 @dataclass(frozen=True)
