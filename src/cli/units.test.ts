@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import type { Command, Option } from 'commander'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { FakeIo } from '../../test/support/fakes/fake-cli-io.ts'
 import { parseRfc3339 } from '../base/rfc3339.ts'
 import { TimeZone } from '../base/time-zone.ts'
@@ -87,6 +87,20 @@ describe('times', () => {
     for (const text of ['2027-02-29', '2027-01-05 12:00 CST'])
       expect(() => parsePosition(text, 0)).toThrow('invalid --from')
     expect(parseRfc3339('2028-02-29T23:00:00-05:00')).toBe(Date.UTC(2028, 2, 1, 4))
+  })
+
+  it('are rejected with both readings if they have no UTC offset, and local time is not UTC', () => {
+    onTestFinished(() => void vi.unstubAllEnvs())
+    const at = (hour: number) => ({ kind: 'timestamp', timestampMs: Date.UTC(2027, 0, 5, hour) })
+    vi.stubEnv('TZ', 'Europe/Berlin')
+    for (const text of ['2027-01-05T12:00', '2027-01-05 12:00:00'])
+      expect(() => parsePosition(text, 0)).toThrow(
+        '2027-01-05T11:00:00.000Z (local time) or 2027-01-05T12:00:00.000Z',
+      )
+    expect(parsePosition('2027-01-05 12:00:00+01', 0)).toEqual(at(11))
+    expect(parsePosition('2027-01-05', 0)).toEqual(at(0))
+    vi.stubEnv('TZ', 'UTC')
+    expect(parsePosition('2027-01-05 12:00', 0)).toEqual(at(12))
   })
 
   it('are rejected with both readings if a clock change skips or repeats them', () => {

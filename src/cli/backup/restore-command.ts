@@ -7,7 +7,7 @@ import { type DataKeyOptions, withDataKeyOptions } from '../common/data-key.ts'
 import { formatBytes } from '../common/io/format-quantities.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { parseDirectory, parseNonNegative } from '../common/option-parsers.ts'
-import { parsePosition } from '../common/time-arguments.ts'
+import { parseIsoTime, parsePosition } from '../common/time-arguments.ts'
 import { type ArchiveOptions, reportArchiveReferences, withArchiveOptions } from './archive-access.ts'
 import { withRepository, withRepositoryArgument } from './repository-access.ts'
 import { reportRestore, restoreTarget } from './restore-target.ts'
@@ -72,6 +72,8 @@ async function backupRestore(
 
 /** Parses `--until`, which is a time or a duration before `nowMs`. */
 export function parseUntilMs(text: string, nowMs: number): number {
+  const isoMs = parseIsoTime(text, '--until')
+  if (isoMs !== null) return isoMs
   // The error of `parsePosition` would suggest offsets.
   const position = tryOrNull(() => parsePosition(text, nowMs))
   if (position?.kind === 'timestamp') return position.timestampMs

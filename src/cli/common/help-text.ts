@@ -8,7 +8,7 @@ export const POSITION_HELP: readonly string[] = [
   42                     an offset
   +5, -5                 5 after the beginning, or 5 before the end
   90s, 15m, 1h30m, 2d    that long ago
-  2026-01-31T12:00:00Z   a time (no zone: dates are UTC, times are local)
+  2026-01-31T12:00:00Z   a time with a UTC offset, or a date in UTC
   @1790000000000         Unix time in milliseconds (seconds if up to 10 digits)`,
 ]
 

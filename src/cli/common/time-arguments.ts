@@ -5,8 +5,7 @@ import type { StartPosition } from '../../kafka-client/topic-partition.ts'
 import { usageError } from './cli-error.ts'
 
 /** A date with an optional time and UTC offset. `Date.parse` would also guess the meaning of CST and other words. */
-const ISO_TIME =
-  /^\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?)? ?(?:Z|UTC|GMT|[+-]\d\d(?::?\d\d)?)?$/i
+const ISO_TIME = /^\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?)? ?(Z|UTC|GMT|[+-]\d\d(?::?\d\d)?)?$/i
 
 /** Formats a duration for display: `350ms`, `12.3s`, `4m05s`, `3h20m`, `2d4h`. */
 export function formatDuration(durationMs: number): string {
@@ -37,10 +36,25 @@ export function parsePosition(input: string, nowMs: number, option = '--from'): 
   if (/^@\d{1,15}$/.test(text)) return { kind: 'timestamp', timestampMs: parseUnixTimeMs(text.slice(1)) }
   const agoMs = parseAgo(text, option)
   if (agoMs !== null) return { kind: 'timestamp', timestampMs: Math.max(0, nowMs - agoMs) }
-  const timestampMs = ISO_TIME.test(text) ? parseDateTime(text) : null
+  const timestampMs = parseIsoTime(text, option)
   if (timestampMs !== null) return { kind: 'timestamp', timestampMs }
   throw usageError(
     `invalid ${option} '${input}': expected beginning, end, an offset, -5 (5 before the end), a duration ago (1h), a time (2026-01-31T12:00:00Z) or @MILLISECONDS`,
+  )
+}
+
+/**
+ * Parses an ISO 8601 date or time. Returns null if the text is neither.
+ * @throws CliError if the time has no UTC offset and local time is not UTC, because other tools differ on that
+ */
+export function parseIsoTime(text: string, option: string): number | null {
+  const match = ISO_TIME.exec(text)
+  const ms = match && parseDateTime(text)
+  if (ms === null || match![1] !== undefined) return ms
+  const utcMs = Date.parse(`${text.trim()}Z`)
+  if (ms === utcMs) return ms
+  throw usageError(
+    `invalid ${option} '${text}': it could mean ${formatTimestamp(ms)} (local time) or ${formatTimestamp(utcMs)}; add Z or a UTC offset`,
   )
 }
 
