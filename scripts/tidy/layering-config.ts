@@ -182,6 +182,7 @@ export const LAYERS: readonly Layer[] = [
       'src/base/text.ts',
       'src/base/exact-json.ts',
       'src/model/broker/erasure-count.ts',
+      'src/kafka-client/admin/job-retention-loss.ts',
     ],
   },
   { folder: 'src/extensions/', mayImport: [...CONTRACTS, 'src/protocol/', 'src/state-machine/'] },

@@ -13,7 +13,7 @@ import { estimateRetentionLoss } from '../../kafka-client/admin/retention-loss.t
 import { CliError, EXIT_NOT_FOUND, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
-import { confirm } from '../common/io/confirm.ts'
+import { confirmDeletion } from '../common/io/confirm.ts'
 import { checkBrokerExists } from '../common/names/name-arguments.ts'
 import { splitPair } from '../common/option-parsers.ts'
 
@@ -86,11 +86,8 @@ export async function applyConfigChanges(
   const changes = new Map([...requested].filter(([name]) => !notSet.includes(name)))
   if (changes.size > 0) await alterConfigs(cluster, resource, changes, { validateOnly: true })
   const deletion = await estimateRetentionLoss(cluster, resource, changes)
-  const mustConfirm = deletion !== null && !dryRun && options.yes !== true
-  if (mustConfirm && !io.isInteractive)
-    throw new CliError(`${deletion.description}, so nothing was changed: pass --yes to confirm`)
-  if (deletion !== null && (mustConfirm || !json)) io.log(deletion.description)
-  if (mustConfirm) await confirm(io, 'nothing was changed')
+  if (deletion !== null && !dryRun && options.yes !== true) await confirmDeletion(io, deletion.description)
+  else if (deletion !== null && !json) io.log(deletion.description)
   if (changes.size > 0 && !dryRun) await alterConfigs(cluster, resource, changes)
   const isForAll = resource.kind === 'broker' && resource.name === ''
   const warnings = isForAll ? await overrideWarnings(cluster, [...requested.keys()]) : []

@@ -29,6 +29,26 @@ it('creates, shows, lists and deletes a queue', async () => {
   expect((await cli('job enqueue mail 1')).exitCode).toBe(3)
 })
 
+it('says how many jobs a shorter retention deletes, and changes nothing without a confirmation', async () => {
+  await cli('queue set kept')
+  await cli('job enqueue kept', '1\n2\n3\n')
+  await cli('job cancel kept --all --yes')
+  expect(await cli('queue set kept --retention 1h --retention-jobs 3')).toMatchObject({ exitCode: 0 })
+  for (const [option, loss] of [
+    ['--retention 0s', '3 cancelled jobs'],
+    ['--replace --retention-jobs 2', '1 cancelled job'],
+  ])
+    expect(await cli(`queue set kept ${option}`)).toMatchObject({
+      exitCode: 1,
+      notes: [
+        `error: the new retention deletes up to ${loss} of queue kept, so nothing was changed: pass --yes to confirm`,
+      ],
+    })
+  expect(jsonOf(await cli('queue show kept --json'))).toMatchObject([{ counts: { cancelled: 3 } }])
+  expect(jsonOf(await cli('queue set kept --retention 0s --yes --json'))).toMatchObject([{ retention_ms: 0 }])
+  await cli('queue delete kept')
+})
+
 it('sets the retry policy for --at-most-once', async () => {
   await cli('queue set once --attempts 5 --retry-delay 1s')
   expect(jsonOf(await cli('queue set once --at-most-once --json'))).toMatchObject([

@@ -1,7 +1,9 @@
 import type { JobRateLimit, Queue, QueueSettings } from '../../../sdk/javascript/src/generated/paths.ts'
 import { JOB_STATES } from '../../extensions/jobs/state/job-commands.ts'
+import { describeJobLoss } from '../../kafka-client/admin/job-retention-loss.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
+import { hasHttpStatus, nullIfNotFound } from '../common/http/broker-http-error.ts'
 import { countOption, fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
 import { withHttpOption, withLockOptions } from '../common/http/http-options.ts'
 import {
@@ -9,6 +11,7 @@ import {
   saveDefinition,
   withDefinitionOptions,
 } from '../common/http/save-definition.ts'
+import { confirmDeletion } from '../common/io/confirm.ts'
 import { formatFields } from '../common/io/output.ts'
 import { parseCount, parseDurationMs, parseNonNegative, parseRateLimit } from '../common/option-parsers.ts'
 import { formatDuration } from '../common/time-arguments.ts'
@@ -26,9 +29,14 @@ interface SetOptions extends RetryOptions, DefinitionOptions {
   readonly failedRetention?: number
   readonly failedRetentionJobs?: number
   readonly deduplicationWindow?: number
+  readonly yes?: true
 }
 
-async function queueSet({ output, http }: HttpContext, queue: string, options: SetOptions): Promise<void> {
+async function queueSet(
+  { io, output, http }: HttpContext,
+  queue: string,
+  options: SetOptions,
+): Promise<void> {
   const changes = {
     retry: toRetry(options),
     timeout_ms: options.timeout,
@@ -44,10 +52,19 @@ async function queueSet({ output, http }: HttpContext, queue: string, options: S
     deduplication_window_ms: options.deduplicationWindow,
   }
   const path = { queue }
+  const read = () => http.GET('/v1/queues/{queue}', { params: { path } })
+  const list = (query: object) => http.GET('/v1/queues/{queue}/jobs', { params: { path, query } })
   const { data, response } = await saveDefinition(options, {
-    read: () => http.GET('/v1/queues/{queue}', { params: { path } }),
-    write: (body: QueueSettings, header) =>
-      http.PUT('/v1/queues/{queue}', { params: { path, header }, body }),
+    read,
+    async write(body: QueueSettings, header) {
+      // The queue may be new, and --replace needs no permission to read it.
+      const stored = options.yes
+        ? null
+        : await read().catch((error) => (hasHttpStatus(error, 403) ? null : nullIfNotFound(error)))
+      const loss = stored && (await describeJobLoss(stored.data, body, io.environment.wallMs(), list))
+      if (loss) await confirmDeletion(io, loss)
+      return http.PUT('/v1/queues/{queue}', { params: { path, header }, body })
+    },
     changes: () => changes,
   })
   await output.status(data, `${response.status === 201 ? 'created' : 'updated'} queue ${queue}`)
@@ -166,6 +183,7 @@ function defineQueueSetCommand(command: CliCommand): void {
       parseDurationMs,
     )
   withDefinitionOptions(command)
+    .option('--yes', 'apply a change of retention that deletes jobs without a confirmation prompt')
     .httpAction(queueSet)
     .details('An existing queue keeps its jobs, and stays paused if it was.')
     .examples(

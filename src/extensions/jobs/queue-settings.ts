@@ -139,23 +139,6 @@ export const QUEUE_FIELDS = {
 /** The settings of a job queue, as clients send and receive them over HTTP. */
 export type QueueSettings = FieldsOf<typeof QUEUE_FIELDS, never>
 
-/**
- * Returns for how long a queue keeps its jobs in a finished stage, and how many of them. A failure that is not
- * handled is unfinished work, so only an explicit setting removes it.
- */
-export function retentionOf(
-  settings: QueueSettings,
-  stage: 'completed' | 'failed' | 'handled' | 'cancelled',
-) {
-  const { retention_ms: retentionMs = 7 * 86_400_000, retention_jobs: countMax = 10_000 } = settings
-  if (stage === 'completed' || stage === 'cancelled') return { retentionMs, countMax }
-  const isHandled = stage === 'handled'
-  return {
-    retentionMs: settings.failed_retention_ms ?? (isHandled ? retentionMs : Number.POSITIVE_INFINITY),
-    countMax: settings.failed_retention_jobs ?? (isHandled ? countMax : Number.POSITIVE_INFINITY),
-  }
-}
-
 /** Returns the permissions that a job queue's owner needs to write its dead letters. */
 export function queueOwnerPermissions({
   name,

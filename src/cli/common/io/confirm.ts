@@ -14,3 +14,13 @@ export async function confirm(io: Io, consequence: string): Promise<void> {
   }
   throw new CliError(`not confirmed; ${consequence}`)
 }
+
+/**
+ * Says what a change deletes, and asks whether to continue.
+ * @throws CliError unless the user confirms at a terminal
+ */
+export async function confirmDeletion(io: Io, description: string): Promise<void> {
+  if (!io.isInteractive) throw new CliError(`${description}, so nothing was changed: pass --yes to confirm`)
+  io.log(description)
+  await confirm(io, 'nothing was changed')
+}

@@ -1,5 +1,3 @@
-import { signal } from '@preact/signals'
-import { useEffect } from 'preact/hooks'
 import type { Config, ConfigChanges, ConfigsChanged } from '../../../../sdk/javascript/src/client.ts'
 import { toBaseUnit } from '../../../base/units.ts'
 import { api } from '../../lib/api.ts'
@@ -9,7 +7,8 @@ import { parameter } from '../../lib/router.ts'
 import { useGet } from '../../lib/use-query.ts'
 import { requireUnchanged } from '../../lib/versions.ts'
 import { Action } from '../../ui/action.tsx'
-import { type Binding, CheckField, SelectField, TextField } from '../../ui/fields.tsx'
+import { ConfirmDeletion, requireConfirmed } from '../../ui/confirm-deletion.tsx'
+import { CheckField, SelectField, TextField } from '../../ui/fields.tsx'
 import { Properties } from '../../ui/layout.tsx'
 import { Requires } from '../../ui/requires.tsx'
 import { Badge, Notice } from '../../ui/status.tsx'
@@ -124,9 +123,6 @@ interface ChangeValues {
   readonly confirmed: string
 }
 
-/** The deletion that the change in the open dialog would cause. A submission sets it. */
-const deletion = signal<{ readonly change: string; readonly description: string } | null>(null)
-
 /** Applies a change. If it deletes records, the first submission only shows how many, and asks for a confirmation. */
 async function change(
   { type, name, pathName = name }: Resource,
@@ -138,33 +134,11 @@ async function change(
   const stored = read.data.configs.find((each) => each.name === config.name)
   requireUnchanged(stored?.value, config.value, body.set?.[config.name] ?? config.default)
   const params = { path: { type, name: values.isForAll ? 'all' : pathName } }
-  const key = JSON.stringify([params, body])
-  if (values.confirmed !== key) {
+  await requireConfirmed(values.confirmed, [params, body], async () => {
     const { data } = await api.POST('/v1/configs/{type}/{name}', { params, body: { ...body, dry_run: true } })
-    deletion.value = data.deletion ? { change: key, description: data.deletion.description } : null
-    if (data.deletion) throw new Error('Nothing was changed. Confirm the deletion to continue.')
-  }
+    return data.deletion?.description ?? null
+  })
   return api.POST('/v1/configs/{type}/{name}', { params, body })
-}
-
-function ConfirmDeletion({ value, onChange }: Binding<string>) {
-  useEffect(
-    () => () => {
-      deletion.value = null
-    },
-    [],
-  )
-  if (deletion.value === null) return null
-  const { change, description } = deletion.value
-  return (
-    <Notice tone="warning" title={description}>
-      <CheckField
-        label="Delete these records"
-        value={value === change}
-        onChange={(isOn) => onChange(isOn ? change : '')}
-      />
-    </Notice>
-  )
 }
 
 /** Names the brokers for which a cluster-wide change has no effect. */

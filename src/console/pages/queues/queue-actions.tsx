@@ -1,4 +1,5 @@
 import type { Queue, QueueSettings } from '../../../../sdk/javascript/src/generated/paths.ts'
+import { describeJobLoss } from '../../../kafka-client/admin/job-retention-loss.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { confirmationOf, formatCount } from '../../lib/format.ts'
@@ -6,6 +7,7 @@ import { navigate, route } from '../../lib/router.ts'
 import { useQuery } from '../../lib/use-query.ts'
 import { precondition, type Saved } from '../../lib/versions.ts'
 import { Action } from '../../ui/action.tsx'
+import { ConfirmDeletion, requireConfirmed } from '../../ui/confirm-deletion.tsx'
 import { TextField } from '../../ui/fields.tsx'
 import { Notice } from '../../ui/status.tsx'
 import {
@@ -158,20 +160,30 @@ export function SaveQueue({ saved }: { readonly saved?: Saved<Queue> }) {
         : { label: 'Create queue', variant: 'primary' })}
       isWide
       permission={saved ? ['alter', 'queue', name] : ['alter', 'queue']}
-      initial={{ queue: name, ...textsOf(QUEUE_FIELDS, saved?.definition ?? {}) }}
+      initial={{ queue: name, confirmed: '', ...textsOf(QUEUE_FIELDS, saved?.definition ?? {}) }}
       fields={(form) => (
         <>
           {!saved && <TextField label="Name" required {...form.bind('queue')} />}
           <Fields rows={ROWS} form={form} />
+          <ConfirmDeletion noun="jobs" {...form.bind('confirmed')} />
         </>
       )}
       command={(texts) => setCommand(texts, build(texts), saved !== undefined)}
-      submit={(texts, header) =>
-        api.PUT('/v1/queues/{queue}', {
-          params: { path: { queue: texts['queue']! }, header: { ...header, ...precondition(saved) } },
-          body: build(texts),
+      submit={async (texts, header) => {
+        const path = { queue: texts['queue']! }
+        const body = build(texts)
+        if (saved)
+          await requireConfirmed(texts['confirmed']!, body, async () => {
+            const { data } = await api.GET('/v1/queues/{queue}', { params: { path } })
+            return describeJobLoss(data, body, Date.now(), (query) =>
+              api.GET('/v1/queues/{queue}/jobs', { params: { path, query } }),
+            )
+          })
+        return api.PUT('/v1/queues/{queue}', {
+          params: { path, header: { ...header, ...precondition(saved) } },
+          body,
         })
-      }
+      }}
       success="Queue saved"
       onDone={(_, { data }) => saved || navigate(['queues', data.name])}
     />

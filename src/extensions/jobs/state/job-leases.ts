@@ -1,6 +1,6 @@
 import { sumBy } from '../../../base/collections.ts'
+import { retentionOf } from '../../../model/broker/queue-retention.ts'
 import { NO_CHANGE, type ServiceContext } from '../../../state-machine/service/service-machine.ts'
-import { retentionOf } from '../queue-settings.ts'
 import { JobChanges } from './job-changes.ts'
 import type { JobReport, JobTimer, LeasedJob, ReportStatus } from './job-commands.ts'
 import type { JobDecision, Steps } from './job-decision.ts'
