@@ -537,9 +537,12 @@ describe('mistakes in the application', () => {
     ['deduplicationId must', ({ jobs }) => jobs.list('a', { deduplicationId: '' }).next()],
     [
       'in groupRateLimit, window',
-      ({ queues }) => queues.set('a', { groupRateLimit: { limit: 1, window: '' } }),
+      ({ queues }) => queues.set('a', { groupRateLimit: { limit: 1, window: '400d' } }),
     ],
-    ['fixed_window also accepts', ({ queues }) => queues.set('a', { rateLimit: { limit: 1, window: '' } })],
+    [
+      'fixed_window also accepts',
+      ({ queues }) => queues.set('a', { rateLimit: { limit: 1, window: '400d' } }),
+    ],
     ['deadLetter of queue rate_limit', ({ queues }) => queues.set('rate_limit', { deadLetter: 'missing' })],
     [
       'has both runAt and delayMs',

@@ -157,7 +157,7 @@ describe.each(Object.keys(OPENAPI_TAGS))('the operations tagged %s', (tag) => {
 })
 
 it('has request schemas that compile, which the listener first tries when a request arrives', () => {
-  const ajv = new Ajv({ useDefaults: true, allowUnionTypes: true })
+  const ajv = new Ajv({ useDefaults: true, allowUnionTypes: true, keywords: ['x-duration'] })
   expect.hasAssertions()
   for (const route of routes)
     for (const schema of Object.values(fastifySchemaOf(route)))

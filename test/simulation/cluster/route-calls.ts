@@ -1,13 +1,11 @@
-import { Ajv } from 'ajv'
 import { parseJsonEnvelope } from '../../../src/base/json-syntax.ts'
 import { ProblemError } from '../../../src/endpoint/http-problem.ts'
 import type { HttpRequest, HttpResponse, HttpRoute } from '../../../src/endpoint/http-route.ts'
+import { compileSchema } from '../../../src/gateway/http/validator-compiler.ts'
 import type { BuiltInService } from '../../../src/state-machine/service/define-service.ts'
 import type { HttpReply } from '../../process/crash/http-request.ts'
 import type { JobRequest } from '../../support/checkers/job-workload.ts'
 import { httpRequest } from '../../support/fakes/http-request.ts'
-
-const ajv = new Ajv({ useDefaults: true, allowUnionTypes: true })
 
 /** Calls a service's route handler directly, because the HTTP listener does not run on simulated time. */
 export async function callRoute(service: BuiltInService, request: JobRequest): Promise<HttpReply> {
@@ -16,7 +14,8 @@ export async function callRoute(service: BuiltInService, request: JobRequest): P
     const match = new RegExp(`^${route.path.replace(/:(\w+)/g, '(?<$1>[^/]+)')}$`).exec(`/v1/${path}`)
     if (match === null || route.method !== method) continue
     const body = parseJsonEnvelope(Buffer.from(JSON.stringify(request.body ?? {})), route.rawJsonFields ?? [])
-    if (route.body !== undefined && !ajv.validate(route.body, body)) throw new Error(ajv.errorsText())
+    const validate = route.body && compileSchema(route.body)
+    if (validate && !validate(body)) throw new Error(JSON.stringify(validate.errors))
     const query = Object.fromEntries(
       Object.entries(route.query ?? {}).map(([name, schema]) => [name, schema.default]),
     )
