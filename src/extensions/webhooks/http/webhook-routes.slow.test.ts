@@ -194,7 +194,10 @@ describe('webhook HTTP API', () => {
     [{ dead_letter: 'orders' }, 'set dead_letter to a different topic'],
     [{ secret: 'short' }, 'invalid webhook secret: use whsec_'],
     [{ headers: { Host: 'inside' } }, 'header Host is reserved'],
-    [{ rate_limit: { limit: 5, window: 'often' } }, 'rate_limit: window must be a duration'],
+    [
+      { rate_limit: { limit: 5, window: 'often' } },
+      'rate_limit/window must be day, week, month, year, a duration',
+    ],
     [
       { rate_limit: { limit: 5, window: '1m', zone: 'Asia/Tokyo' } },
       'rate_limit: zone requires a calendar window',
