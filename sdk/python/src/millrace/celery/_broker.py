@@ -42,6 +42,7 @@ _BATCH_EVENTS_MAX = 1000
 _BATCH_BYTES = 128 * 1024
 _LOOKUP_KEY_COUNT = 3
 _NOT_STARTED = ("waiting", "delayed", "blocked")
+_NO_ETA = '"eta":null'
 
 Requests = dict[object, tuple[str, int] | JsonObject]
 """The requests of one publish: the response, or else the slot and sequence number of the idempotency key."""
@@ -132,7 +133,10 @@ class Broker:
         """
         deleted = 0
         with suppress(QueueNotFoundError):
-            deleted += self._delete_waiting(queue, search='"eta":null')
+            # A search also finds its text inside strings, such as the arguments of a task that has an ETA.
+            due = self._list("jobs", "/v1/queues/{}/jobs", queue, state="waiting", search='"eta":"')
+            if not any(has_eta(job["payload"]) and _NO_ETA in str(job["payload"]).lower() for job in due):
+                deleted += self._delete_waiting(queue, search=_NO_ETA)
             # Jobs from schedules and messages of protocol 1 have no such header.
             for job in self._list("jobs", "/v1/queues/{}/jobs", queue, state="waiting"):
                 if not has_eta(job["payload"]):
