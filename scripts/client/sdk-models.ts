@@ -43,8 +43,6 @@ export function schemasSource(operations: Record<string, OperationSchemas>, comp
   )
   const withoutAnnotations = (key: string, value: unknown) => {
     if (['description', 'format', 'default'].includes(key) && typeof value !== 'object') return undefined
-    // Only the broker parses durations.
-    if (key === 'x-duration') return undefined
     return key === '$ref' ? String(value).split('/').pop() : value
   }
   const table = (rows: Iterable<readonly [string, object]>) =>

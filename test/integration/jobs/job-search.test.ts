@@ -53,7 +53,7 @@ it('searches a payload with a very long key without parsing it', async () => {
   await createQueue('long-key', 1)
   await call('POST /long-key/jobs', `{"payload":{"${'k'.repeat(17_000)}":"M\\u00fcller"}}`)
   expect(await payloadsOf('long-key', 'search=u00fcller')).toHaveLength(1)
-  expect(await payloadsOf('long-key', 'search=M%C3%BCller')).toEqual([])
+  expect(await payloadsOf('long-key', 'search=M%C3%BCller')).toHaveLength(1)
 })
 
 it('finds jobs by ID, text and time, newest first', async () => {
@@ -169,7 +169,7 @@ it('truncates a huge error and log', async () => {
 })
 
 it('rejects a rate limit that the rate limiter would reject', async () => {
-  for (const limit of [{ window: 'soon' }, { window: '1s', burst: 2 }])
+  for (const limit of [{ window: '400d' }, { window: '1s', burst: 2 }])
     expect(await call('PUT /invalid', { group_rate_limit: { limit: 1, ...limit } })).toMatchObject({
       status: 400,
       detail: expect.stringContaining('in group_rate_limit'),

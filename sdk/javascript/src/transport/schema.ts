@@ -4,6 +4,7 @@ export interface Schema {
   readonly type?: string | readonly string[]
   readonly anyOf?: readonly Schema[]
   readonly 'x-also'?: Schema
+  readonly 'x-duration'?: { readonly words: readonly string[] }
   readonly enum?: readonly unknown[]
   readonly pattern?: string
   readonly items?: Schema

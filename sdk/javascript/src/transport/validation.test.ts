@@ -1,4 +1,6 @@
 import { expect, it } from 'vitest'
+import { tryOrNull } from '../../../../src/base/errors.ts'
+import { readDurationMs } from '../../../../src/base/units.ts'
 import { validateRequest } from './validation.ts'
 
 const validateJob = (body: unknown) => () =>
@@ -18,4 +20,24 @@ it.each([
 
 it.each([[null], [[]], [{}], ['a'], [0.5]])('accepts %j for a field without a type', (payload) => {
   expect(validateJob({ payload, priority: 1 })).not.toThrow()
+})
+
+it.each([
+  '90s',
+  ' 1H 30M',
+  '1.5 h',
+  '5 min',
+  '7D',
+  'PT1H30M',
+  'P1W',
+  '1M',
+  '1,5h',
+  '30',
+  '1 minute',
+  'long',
+  '',
+])('accepts the duration %j if a broker does', (window) => {
+  const request = { path: { name: 'a' }, body: { limit: 1, window } }
+  const isAccepted = tryOrNull(() => validateRequest('put /v1/limits/{name}', request)) !== null
+  expect(isAccepted).toBe(readDurationMs(window) !== null)
 })

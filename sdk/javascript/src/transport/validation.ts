@@ -8,6 +8,9 @@ import type { Schema } from './schema.ts'
 
 const PAYLOAD_DEPTH_MAX = 128
 const DELAY_MS_MAX = 366 * 86_400_000
+/** The syntax of a duration. `1M` is excluded, because it could be a month. */
+const DURATION =
+  /^(?![\d.]+ ?M(?![a-zA-Z]))((\d+(\.\d+)? ?([mM]([sS]|[iI][nN])|[smhdwSMHDW]) ?)+|P[\d.TWDHMS]+)$/
 
 /**
  * Validates a request as a broker would, for the outbox and the fake, which have none.
@@ -99,6 +102,8 @@ function validate(declared: Schema | boolean | undefined, value: unknown, name: 
   } else if (typeof value === 'string') {
     checkBounds([...value].length, 'Length', 'have a length of')
     if (schema.pattern && !new RegExp(schema.pattern, 'u').test(value)) fail(`match ${schema.pattern}`)
+    if (schema['x-duration']?.words.includes(value) === false && !DURATION.test(value.trim()))
+      fail('be a duration such as 500ms, 30s or 1h30m')
   } else if (Array.isArray(value)) {
     checkBounds(value.length, 'Items', 'have a length of')
     for (const item of value) validate(schema.items, item, `an item of ${name}`)
