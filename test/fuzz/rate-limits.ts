@@ -1,5 +1,4 @@
 import { isDeepStrictEqual } from 'node:util'
-import { Ajv } from 'ajv'
 import type { CheckResult } from '../../src/extensions/rate-limiter/checks/evaluate-check.ts'
 import { type LimitCheck, parseLimitCheck } from '../../src/extensions/rate-limiter/checks/limit-check.ts'
 import { CHECK_REQUEST_SCHEMA } from '../../src/extensions/rate-limiter/http/schemas.ts'
@@ -9,6 +8,7 @@ import {
   type LimiterEvent,
   LimiterMachine,
 } from '../../src/extensions/rate-limiter/state/limiter-machine.ts'
+import { compileSchema } from '../../src/gateway/http/validator-compiler.ts'
 import { encodeBatch } from '../../src/protocol/records.ts'
 import { visitEventBatch } from '../../src/state-machine/log-replay.ts'
 import { messagePackCodec } from '../../src/state-machine/service/message-pack-codec.ts'
@@ -17,7 +17,7 @@ import { fakeServiceContext } from '../support/fakes/service-context.ts'
 import type { Random } from './random.ts'
 import { type FuzzTarget, invariant } from './target.ts'
 
-const matchesCheckSchema = new Ajv().compile<object>(CHECK_REQUEST_SCHEMA)
+const matchesCheckSchema = compileSchema(CHECK_REQUEST_SCHEMA)
 
 const DOMAIN = 'd'
 const NAMES = ['a', 'b', 'c']

@@ -1,7 +1,6 @@
 import { createHmac } from 'node:crypto'
 import { validateHeaderName, validateHeaderValue } from 'node:http'
 import { isDeepStrictEqual } from 'node:util'
-import { Ajv } from 'ajv'
 import { ManualEnvironment } from '../../src/base/environment.ts'
 import type { OutboundRequest } from '../../src/base/http-sender.ts'
 import type { Uuid } from '../../src/base/uuid.ts'
@@ -20,6 +19,7 @@ import {
 import { CircuitBreaker } from '../../src/extensions/webhooks/worker/circuit-breaker.ts'
 import { WebhookRateLimiter } from '../../src/extensions/webhooks/worker/receiver-state.ts'
 import { webhookRetryDelayMs } from '../../src/extensions/webhooks/worker/retry-policy.ts'
+import { compileSchema } from '../../src/gateway/http/validator-compiler.ts'
 import type { RecordHeader } from '../../src/protocol/records.ts'
 import { fakeServiceContext } from '../support/fakes/service-context.ts'
 import { randomJson } from './json-values.ts'
@@ -62,7 +62,7 @@ const HEADER_TEXTS = [
   '\u0000',
 ]
 
-const matchesSchema = new Ajv({ allowUnionTypes: true }).compile(NEW_WEBHOOK_SCHEMA)
+const matchesSchema = compileSchema(NEW_WEBHOOK_SCHEMA)
 
 /**
  * Fuzzes webhook definitions. Each must be rejected with a message, or turn any record into a valid, signed
