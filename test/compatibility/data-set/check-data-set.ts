@@ -5,7 +5,7 @@ import { missingSamples } from './stored-kinds.ts'
 
 /** Fields whose values depend on the process or on the exact time. Only their presence is checked. */
 const VOLATILE_FIELDS: readonly RegExp[] = [
-  /\.(port|leader_epoch|expires_in_ms|reset_ms|lag_ms|oldest_waiting_ms)$/,
+  /\.(port|leader_epoch|now_ms|expires_in_ms|reset_ms|lag_ms|oldest_waiting_ms)$/,
   // The message of a problem may change.
   /^http GET topics\/appended\/records\.detail$/,
   // New tokens and leases.
