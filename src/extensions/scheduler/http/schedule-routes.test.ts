@@ -96,8 +96,10 @@ describe('schedule HTTP API', () => {
       body: { detail: 'the schedule backfill start must be earlier than its end' },
     })
     expect((await fixture.request('GET', '/v1/runs?schedule=nosuch')).status).toBe(404)
-    await request('PUT', '/past', { ...YEARLY, pattern: '* * * * *' })
-    expect(await backfill('2023-01-01T00:00:00Z', '2023-02-01T00:00:00Z')).toMatchObject({
+    // The pattern covers a month that is half a year away, so that no run is due during the tests.
+    const month = ((new Date().getUTCMonth() + 6) % 12) + 1
+    await request('PUT', '/past', { ...YEARLY, pattern: `* * 1-28 ${month} *` })
+    expect(await backfill('2023-01-01T00:00:00Z', '2024-01-01T00:00:00Z')).toMatchObject({
       status: 400,
       body: { detail: expect.stringContaining('more than 10000 runs') },
     })
