@@ -599,7 +599,11 @@ export const EDGES: readonly Edge[] = [
     modules: ['node:crypto'],
   },
   {
-    files: ['src/storage/objects/s3-store.ts', 'src/storage/objects/s3-responses.ts'],
+    files: [
+      'src/storage/objects/s3-client.ts',
+      'src/storage/objects/s3-store.ts',
+      'src/storage/objects/s3-responses.ts',
+    ],
     modules: ['node:stream', 'node:stream/promises'],
   },
   {

@@ -235,6 +235,8 @@ class MeteredStore implements ObjectStore {
     delete: { count: 0, failures: 0, bytes: 0 },
   }
   readonly lock: ObjectStore['lock']
+  readonly probe: ObjectStore['probe'] = (signal) => this.#store.probe(signal)
+  readonly listUploads: ObjectStore['listUploads'] = (prefix) => this.#store.listUploads(prefix)
   readonly #store: ObjectStore
   readonly #environment: Environment
   readonly #running = new Set<AbortController>()

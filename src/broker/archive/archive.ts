@@ -176,5 +176,7 @@ const NO_STORE: ObjectStore = {
   versionOf: rejectRequest,
   delete: rejectRequest,
   lock: rejectRequest,
+  probe: rejectRequest,
+  listUploads: rejectRequest,
   scan: () => ({ [Symbol.asyncIterator]: () => ({ next: rejectRequest }) }),
 }

@@ -22,6 +22,7 @@ import {
   StoreError,
   type StoreLock,
   sanitizeForTerminal,
+  type UnfinishedUpload,
 } from './object-store.ts'
 
 const LOCK_NAME = 'lock'
@@ -194,6 +195,20 @@ export class DirectoryStore implements ObjectStore {
     for (const folder of folders.reverse()) yield* this.scan(folder, signal)
     if (all.length === 0) yield []
   }
+
+  async listUploads(prefix: string): Promise<UnfinishedUpload[]> {
+    const directory = this.#pathOf(prefix).slice(0, -1)
+    const list = () => this.#fileSystem.list(directory).catch(nullIfMissing)
+    return ((await this.#run(directory, undefined, list)) ?? [])
+      .filter((name) => name.endsWith(TEMP_SUFFIX))
+      .map((name) => ({
+        key: prefix + name.slice(0, -TEMP_SUFFIX.length),
+        abort: () => this.delete(prefix + name),
+      }))
+  }
+
+  /** This class enforces the conditions itself. */
+  async probe(): Promise<void> {}
 
   async delete(key: string, signal?: AbortSignal): Promise<void> {
     const path = this.#pathOf(key)

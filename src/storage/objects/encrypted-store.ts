@@ -35,6 +35,8 @@ const STORED_CHUNK_BYTES = CHUNK_BYTES + OVERHEAD_BYTES
  */
 export class EncryptedStore implements ObjectStore {
   readonly url: string
+  readonly probe: ObjectStore['probe'] = (signal) => this.#store.probe(signal)
+  readonly listUploads: ObjectStore['listUploads'] = (prefix) => this.#store.listUploads(prefix)
   readonly #store: ObjectStore
   readonly #key: Buffer
   readonly #randomBytes: (count: number) => Buffer

@@ -4,6 +4,13 @@ export interface StoredObject {
   readonly byteLength: number
 }
 
+/** A streamed write that is running or was interrupted. The store keeps its bytes, but `scan` does not show them. */
+export interface UnfinishedUpload {
+  readonly key: string
+  /** Deletes the bytes, which fails the write if it is still running. */
+  abort(): Promise<void>
+}
+
 /** The bytes of an object: one buffer, consecutive parts, or a stream of unknown length. */
 export type ObjectContent = Buffer | readonly Buffer[] | AsyncIterable<Buffer>
 
@@ -44,10 +51,18 @@ export interface ObjectStore {
     spare?: Buffer,
   ): Promise<Buffer>
   /**
-   * Yields the objects whose keys start with `prefix`, in pages and sorted by key. `prefix` is empty or ends with a
-   * slash.
+   * Yields the objects whose keys start with `prefix`, in pages and in no particular order. `prefix` is empty or
+   * ends with a slash.
    */
   scan(prefix: string, signal?: AbortSignal): AsyncIterable<readonly StoredObject[]>
+  /** Lists the unfinished uploads in the folder `prefix`, which ends with a slash. */
+  listUploads(prefix: string): Promise<readonly UnfinishedUpload[]>
+  /**
+   * Checks that the store enforces the conditions of `put`. It writes, so readers must not call it. Only a success
+   * is remembered, and makes further calls free.
+   * @throws StoreError `rejected`, which names what the store lacks
+   */
+  probe(signal?: AbortSignal): Promise<void>
   /** Deletes an object. Succeeds if the object does not exist. */
   delete(key: string, signal?: AbortSignal): Promise<void>
   /**
@@ -103,9 +118,9 @@ export function isStoreError(error: unknown, ...kinds: readonly StoreErrorKind[]
   return error instanceof StoreError && kinds.includes(error.kind)
 }
 
-/** Returns all pages of `ObjectStore.scan` as one list. */
+/** Returns all pages of `ObjectStore.scan` as one list, sorted by key. */
 export async function listObjects(store: Pick<ObjectStore, 'scan'>, prefix: string): Promise<StoredObject[]> {
   const objects: StoredObject[] = []
   for await (const page of store.scan(prefix)) objects.push(...page)
-  return objects
+  return objects.sort((a, b) => (a.key < b.key ? -1 : 1))
 }

@@ -25,6 +25,8 @@ export class FaultyStore implements ObjectStore {
   /** Access without faults. */
   readonly direct: DirectoryStore
   readonly lock: ObjectStore['lock'] = (...args) => this.direct.lock(...args)
+  readonly probe: ObjectStore['probe'] = () => this.direct.probe()
+  readonly listUploads: ObjectStore['listUploads'] = (prefix) => this.direct.listUploads(prefix)
   readonly requests: [operation: StoreOperation, key: string][] = []
   fault: StoreFault | null = null
 

@@ -101,6 +101,8 @@ export class SimulatedBucket {
           if (objects.has(key)) this.onDelete?.(key, existing(key))
           objects.delete(key)
         }),
+      probe: async () => {},
+      listUploads: async () => [],
       lock: () => Promise.reject(new Error('an archive has no lock')),
     }
   }
