@@ -1,10 +1,8 @@
 import { EventEmitter, once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { buffer } from 'node:stream/consumers'
 import { sleep } from '../runtime/wait.ts'
-
-type Reply = readonly [status: number, body: Buffer | string, headers?: Readonly<Record<string, string>>]
+import { readS3Request, S3Bucket, type S3Reply, type S3Request, s3Error } from './s3-bucket.ts'
 
 const BUCKET = 'archive'
 const PAGE_OBJECTS = 50
@@ -15,17 +13,13 @@ const OUTAGE_MS = 1_500
 /** The share of requests that get each fault. Only writes hang, and they do so after they have taken effect. */
 const FAULTS = { '503': 0.05, outage: 0.002, stall: 0.03, 'lost response': 0.04, hang: 0.01 }
 
-const urlOf = ({ url }: IncomingMessage) => new URL(url!, 'http://localhost')
-const keyOf = (request: IncomingMessage) =>
-  decodeURIComponent(urlOf(request).pathname.slice(`/${BUCKET}/`.length))
-const failure = (status: number, code: string): Reply => [status, `<Error><Code>${code}</Code></Error>`]
-
 /**
- * The part of S3 that an archive uses, in memory and without authentication. Emits `write` when it has received a
- * PUT or DELETE, and `written` when that has taken effect.
+ * Serves an `S3Bucket` with random faults. Emits `write` when it has received a PUT or DELETE,
+ * and `written` when that has taken effect.
  */
 export class FaultyS3Server extends EventEmitter {
-  readonly objects = new Map<string, Buffer>()
+  readonly #bucket = new S3Bucket({ pageEntriesMax: PAGE_OBJECTS })
+  readonly objects: ReadonlyMap<string, unknown> = this.#bucket.objects
   /** The keys of the objects that were read beyond their header. */
   readonly downloadedKeys = new Set<string>()
   /** The keys that were deleted while their upload hung, and that the client's retry has then stored again. */
@@ -68,9 +62,9 @@ export class FaultyS3Server extends EventEmitter {
     return null
   }
 
-  async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const content = await buffer(request)
-    const isWrite = request.method !== 'GET'
+  async #handle(message: IncomingMessage, response: ServerResponse): Promise<void> {
+    const request = await readS3Request(message)
+    const isWrite = request.method !== 'GET' && request.method !== 'HEAD'
     const drawn = this.#drawFault()
     const fault = drawn === 'hang' && !isWrite ? null : drawn
     const name = `${request.method} ${fault ?? 'ok'}`
@@ -80,9 +74,9 @@ export class FaultyS3Server extends EventEmitter {
     // A listener can kill the broker before the write takes effect.
     if (isWrite && !isRejected && this.emit('write')) await sleep(this.#random() * STALL_MS_MAX)
     else if (fault === 'stall') await sleep(this.#random() * STALL_MS_MAX)
-    const [status, body, headers] = isRejected ? failure(503, 'SlowDown') : this.#apply(request, content)
+    const [status, body, headers] = isRejected ? s3Error(503, 'SlowDown') : this.#apply(request)
     if (isWrite && !isRejected) this.emit('written')
-    if (fault === 'hang' && request.method === 'PUT') this.#hungKeys.add(keyOf(request))
+    if (fault === 'hang' && request.method === 'PUT') this.#hungKeys.add(request.key)
     if (fault === 'hang') return
     if (fault === 'lost response' && isWrite) return void response.destroy()
     response.writeHead(status, { ...headers, 'content-length': Buffer.byteLength(body) })
@@ -90,39 +84,13 @@ export class FaultyS3Server extends EventEmitter {
     else response.end(body)
   }
 
-  #apply(request: IncomingMessage, content: Buffer): Reply {
-    const { method, headers } = request
-    const { searchParams } = urlOf(request)
-    const key = keyOf(request)
-    const bytes = this.objects.get(key)
-    if (method === 'PUT') {
-      if (bytes !== undefined && headers['if-none-match'] === '*') return failure(412, 'PreconditionFailed')
-      if (bytes === undefined && this.#hungKeys.has(key)) this.revivedKeys.add(key)
-      this.objects.set(key, content)
-      return [200, '']
-    }
-    if (method === 'DELETE') {
-      this.objects.delete(key)
-      return [204, '']
-    }
-    if (key === '')
-      return this.#list(searchParams.get('prefix') ?? '', searchParams.get('continuation-token') ?? '')
-    if (bytes === undefined) return failure(404, 'NoSuchKey')
-    const [first, last] = headers.range!.match(/\d+/g)!.map(Number) as [number, number]
-    if (first >= bytes.length) return failure(416, 'InvalidRange')
-    if (first > 0) this.downloadedKeys.add(key)
-    const range = bytes.subarray(first, last + 1)
-    return [206, range, { 'content-range': `bytes ${first}-${first + range.length - 1}/${bytes.length}` }]
-  }
-
-  #list(prefix: string, after: string): Reply {
-    const keys = [...this.objects.keys()].filter((key) => key.startsWith(prefix) && key > after).sort()
-    const isTruncated = keys.length > PAGE_OBJECTS
-    const next = isTruncated ? `<NextContinuationToken>${keys[PAGE_OBJECTS - 1]}</NextContinuationToken>` : ''
-    const contents = keys
-      .slice(0, PAGE_OBJECTS)
-      .map((key) => `<Contents><Key>${key}</Key><Size>${this.objects.get(key)!.length}</Size></Contents>`)
-    const fields = `<IsTruncated>${isTruncated}</IsTruncated>${next}${contents.join('')}`
-    return [200, `<ListBucketResult>${fields}</ListBucketResult>`]
+  #apply(request: S3Request): S3Reply {
+    const { method, key, headers } = request
+    const isNew = !this.objects.has(key)
+    const reply = this.#bucket.apply(request)
+    if (method === 'PUT' && isNew && this.objects.has(key) && this.#hungKeys.has(key))
+      this.revivedKeys.add(key)
+    if (reply[0] === 206 && !headers.range!.startsWith('bytes=0-')) this.downloadedKeys.add(key)
+    return reply
   }
 }
