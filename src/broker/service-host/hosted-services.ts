@@ -3,7 +3,7 @@ import type { DescriptorBudget } from '../../base/descriptor-budget.ts'
 import type { HttpSender } from '../../base/http-sender.ts'
 import { errorFields } from '../../base/logger.ts'
 import { boundedString } from '../../base/peer-schemas.ts'
-import { withTimeout } from '../../base/timing.ts'
+import { sleep, withTimeout } from '../../base/timing.ts'
 import { SERVICES } from '../../extensions/services.ts'
 import { partitionOfKey } from '../../kafka-client/produce/partitioner.ts'
 import type { LockTokenRange } from '../../model/broker/fencing-token.ts'
@@ -86,6 +86,8 @@ export const BUILT_IN_SERVICES = SERVICES.map(({ manifest, load }) => lazyServic
 const KEY_INDEX_SHARE = 0.05
 /** How long a health check waits for the list of outboxes. */
 const OUTBOX_LIST_MS_MAX = 500
+const NEW_TOPIC_MS = 5_000
+const LEADER_POLL_MS = 20
 
 type OutboxPort = ServicePort<never, readonly OutboxSnapshot[], OutboxQuery>
 
@@ -166,9 +168,12 @@ export class HostedServices implements ServiceHooks {
     this.pauseMonitor = new PausedDefinitionMonitor(this.owners, environment, logger)
     this.#truncationMonitor = new TruncatedServiceMonitor(this.hosts, options, metadata)
     const indexBytesMax = () => options.get('service.memory.bytes') * KEY_INDEX_SHARE
+    const queries = registerSourceQueries(dependencies)
     this.#queries = {
-      ...registerSourceQueries(dependencies),
-      findByKeys: registerKeySearch(dependencies, indexBytesMax),
+      ...queries,
+      endOf: this.#awaitingFirstLeader(queries.endOf),
+      offsetAt: this.#awaitingFirstLeader(queries.offsetAt),
+      findByKeys: this.#awaitingFirstLeader(registerKeySearch(dependencies, indexBytesMax)),
     }
     this.#deadLetterGuard = new DeadLetterRetentionGuard(dependencies, this.#queries, this)
     this.#records = new RecordLookup(dependencies, this.#deadLetterGuard)
@@ -178,6 +183,19 @@ export class HostedServices implements ServiceHooks {
       boundedString(249),
       async (_, link) => this.links?.localStatus(link) ?? null,
     )
+  }
+
+  /** Makes a query wait for the first leader of a topic that was created less than `NEW_TOPIC_MS` ago. */
+  #awaitingFirstLeader<Body, Result>(query: (source: PartitionId, body: Body) => Promise<Result | null>) {
+    const { localTopics, environment } = this.#dependencies
+    return async (source: PartitionId, body: Body) => {
+      for (;;) {
+        const result = await query(source, body)
+        if (result !== null || this.#isClosed || localTopics.ageMsOf(source.topicId) >= NEW_TOPIC_MS)
+          return result
+        await sleep(environment, LEADER_POLL_MS)
+      }
+    }
   }
 
   /**
