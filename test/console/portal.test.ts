@@ -48,6 +48,22 @@ test('a customer must confirm that an endpoint with another origin loses its cus
   await ui.see('http://127.0.0.1:1/')
 })
 
+test('a customer sees a pause that the receiver has requested, and ends it', async () => {
+  const { fixture, receiver } = await start()
+  receiver.respond = () => ({ status: 429, headers: { 'retry-after': '3600' } })
+  const url = `${receiver.url}/hook`
+  await fixture.admin('PUT', 'webhooks/acme', { topics: ['webhook-events'], tenant: 'acme', url })
+  await fixture.sendEvent('acme', 'invoice.paid', { invoice: 7 })
+  await receiver.waitForRequests('/hook', 1)
+  const ui = await open(fixture.url, null)
+  await ui.page.goto((await fixture.createLink('acme')).url)
+  await ui.page.getByRole('link', { name: '/hook' }).click()
+  await ui.see('The receiver has requested a pause')
+  receiver.respond = () => ({})
+  await act(ui, 'Resume')
+  expect(await receiver.waitForRequests('/hook', 2)).toHaveLength(2)
+})
+
 test('a customer adds an endpoint, finds why it fails, replays the failures and rotates the secret', async () => {
   const { fixture, receiver } = await start()
   const event_types = ['invoice.paid', 'invoice.voided', 'user.created']

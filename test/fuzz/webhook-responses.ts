@@ -8,6 +8,7 @@ import { mutated } from './mutate-bytes.ts'
 import type { Random } from './random.ts'
 import { type FuzzInputs, type FuzzTarget, invariant } from './target.ts'
 
+const PAUSE_MS_MAX = 7_200_000
 const DAY_MS = 86_400_000
 const NOW_MS = 1_767_225_600_000
 /** The number of event loop iterations to wait before a request is timed out. */
@@ -126,7 +127,10 @@ function checkResponse({ status, headers, body }: OutboundResponse): string {
   for (const [name, value] of Object.entries(headers))
     invariant(typeof value === 'string', `header ${name} must be a string`)
   const waitMs = parseRetryAfterMs(headers['retry-after'], NOW_MS)
-  invariant(waitMs === null || (waitMs >= 0 && waitMs <= DAY_MS), `Retry-After is out of range: ${waitMs} ms`)
+  invariant(
+    waitMs === null || (waitMs >= 0 && waitMs <= PAUSE_MS_MAX),
+    `Retry-After is out of range: ${waitMs} ms`,
+  )
   return classifyResponse(status, headers['retry-after'])
 }
 
@@ -134,11 +138,11 @@ function checkResponse({ status, headers, body }: OutboundResponse): string {
 function checkDateParsing(random: Random): void {
   const atMs = NOW_MS + Math.floor((random.next() * 4 - 2) * DAY_MS * random.pick([1, 1_000]))
   const text = new Date(atMs).toUTCString()
-  const expected = Math.min(DAY_MS, Math.max(0, Math.floor(atMs / 1_000) * 1_000 - NOW_MS))
+  const expected = Math.min(PAUSE_MS_MAX, Math.max(0, Math.floor(atMs / 1_000) * 1_000 - NOW_MS))
   invariant(parseRetryAfterMs(text, NOW_MS) === expected, `${text} was parsed incorrectly`)
   const changedMs = parseRetryAfterMs(mutated(random, Buffer.from(text)).toString('latin1'), NOW_MS)
   invariant(
-    changedMs === null || (changedMs >= 0 && changedMs <= DAY_MS),
+    changedMs === null || (changedMs >= 0 && changedMs <= PAUSE_MS_MAX),
     `Retry-After is out of range: ${changedMs} ms`,
   )
 }

@@ -43,7 +43,9 @@ function formatStatus({ state }: Webhook): string {
   if (state.reason === 'unauthorized') return `paused (${state.blocked_reason})`
   if (state.reason === 'secrets_unavailable') return 'paused (its secrets cannot be decrypted)'
   if (state.status === 'disabled') return `disabled (${state.reason})`
-  return state.status === 'active' && state.failing_since !== null ? 'failing' : state.status
+  if (state.status !== 'active') return state.status
+  const pause = state.throttled_until ? ` (throttled by its receiver until ${state.throttled_until})` : ''
+  return (state.failing_since === null ? 'active' : 'failing') + pause
 }
 
 /** Implements `webhook describe`: prints the definition and delivery state of webhooks. */

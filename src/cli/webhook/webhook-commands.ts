@@ -61,7 +61,7 @@ async function webhookRotate(
 function addWebhookChangeCommands(createCommand: (usage: string) => CliCommand): void {
   for (const [name, description, action] of [
     ['pause', 'pause webhook delivery', webhookPause],
-    ['resume', 'resume paused or disabled webhooks from where they stopped', webhookResume],
+    ['resume', 'resume paused, throttled or disabled webhooks from where they stopped', webhookResume],
     ['delete', 'delete webhooks', webhookDelete],
   ] as const)
     createCommand(`${name} <name...>`)

@@ -7,6 +7,7 @@ import { Badge, Loaded, Notice } from '../ui/status.tsx'
 import { Code, Time } from '../ui/values.tsx'
 import { explainFailure, isFailure } from '../webhooks/explain-failure.ts'
 import { MissedNotice } from '../webhooks/missed-notice.tsx'
+import { ThrottledNotice } from '../webhooks/throttled-notice.tsx'
 import { Deliveries } from './deliveries.tsx'
 import {
   DeleteEndpoint,
@@ -80,6 +81,11 @@ export function EndpointPage({ id, link }: { readonly id: string; readonly link:
               >
                 {STOP_REASONS[endpoint.reason][1]}
               </Notice>
+            )}
+            {!endpoint.reason && endpoint.throttled_until && (
+              <ThrottledNotice until={endpoint.throttled_until}>
+                <PauseOrResume endpoint={{ ...endpoint, reason: 'paused' }} />
+              </ThrottledNotice>
             )}
             {endpoint.missed && <MissedNotice missed={endpoint.missed} />}
             {endpoint.failing_since && <LatestFailure endpoint={endpoint} />}

@@ -30,6 +30,7 @@ export interface Endpoint {
   readonly status: 'active' | 'paused' | 'disabled'
   readonly reason: 'paused' | 'gone' | 'failing' | 'dead_letters_full' | 'unavailable' | null
   readonly failing_since: string | null
+  readonly throttled_until: string | null
   readonly missed: Missed | null
   /** The messages that wait to be sent or retried. More may wait that the server has not read yet. Null if unknown. */
   readonly waiting: number | null

@@ -35,7 +35,7 @@ export const WEBHOOK_METRICS: readonly ServiceMetric[] = [
     name: 'millrace_webhook_failing',
     type: 'gauge',
     labels: [],
-    help: 'Active webhooks whose last request failed. The `failing_since` field of a webhook shows when its failures began.',
+    help: 'Active webhooks whose last request failed, or whose receiver has throttled them for long. The `failing_since` field of a webhook shows when its failures began.',
   },
   {
     name: 'millrace_webhook_in_flight_requests',

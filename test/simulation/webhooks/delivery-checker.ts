@@ -35,6 +35,8 @@ interface DeliveryState {
   failures: number
   /** The 429 responses since the last failover. */
   throttles: number
+  /** Whether the last response was 429. */
+  isThrottled: boolean
   /** The earliest time of the next attempt. */
   nextMs: number
   deadLetterCount: number
@@ -179,6 +181,7 @@ export class Subscriber {
     const { nowMs } = this.#context
     this.#sending--
     delivery.isInFlight = false
+    delivery.isThrottled = 'status' in outcome && outcome.status === 429
     if ('status' in outcome && outcome.status < 300) {
       delivery.isFinished = true
       return
@@ -250,6 +253,12 @@ export class Subscriber {
     delivery.isCommitted = false
   }
 
+  /** Records a resume or a replay, which end the delays that the receiver has requested. */
+  restart(): void {
+    this.#holdUntilMs = 0
+    for (const delivery of this.#deliveries.values()) if (delivery.isThrottled) delivery.nextMs = 0
+  }
+
   /** Discards the state that the worker held only in memory. */
   onFailover(): void {
     this.#epoch++
@@ -305,6 +314,7 @@ export class Subscriber {
       committedAttempts: 0,
       failures: 0,
       throttles: 0,
+      isThrottled: false,
       nextMs: 0,
       deadLetterCount: 0,
       replayedMs: 0,

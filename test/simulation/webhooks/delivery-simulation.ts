@@ -222,6 +222,7 @@ export class DeliverySimulation implements SubscriberContext {
   resume(subscriber: Subscriber | null = this.#pickSubscriber()): void {
     if (subscriber === null) return
     this.leader.command({ kind: 'resume', id: subscriber.id })
+    subscriber.restart()
     subscriber.pausedMs = Number.POSITIVE_INFINITY
     subscriber.changedMs = this.nowMs
   }
@@ -247,6 +248,7 @@ export class DeliverySimulation implements SubscriberContext {
       if (offsets.includes(offset) || (offset >= from && offset < until)) subscriber.replay(log, offset)
     }
     this.leader.command({ kind: 'replay', id: subscriber.id, replays: [replay] })
+    subscriber.restart()
   }
 
   changeBehaviour(): void {

@@ -4326,7 +4326,7 @@ export type WebhookRateLimit = {
   "rounding"?: string
 }
 
-/** The retry schedule for failed webhook deliveries. A `Retry-After` response header can lengthen a delay. */
+/** The retry schedule for failed webhook deliveries. A `Retry-After` response header can lengthen a delay to up to 2 hours. */
 export type WebhookRetry = {
   /** The delay before each retry of a webhook delivery, in milliseconds. The number of entries is the number of retries. Overrides the predefined schedule in `profile`. */
   "schedule_ms"?: (number)[]
@@ -4387,8 +4387,10 @@ export type WebhookState = {
   "reason": "paused" | "unauthorized" | "secrets_unavailable" | "gone" | "failing" | "dead_letters_full" | null
   /** When the webhook was paused or disabled, or null while it is active, `unauthorized` or `secrets_unavailable`. */
   "since": string | null
-  /** When the current streak of failed webhook requests began, or null if the receiver is healthy. */
+  /** When the current streak of failed webhook requests began, or null if the receiver is healthy. Throttling counts as a failure if the receiver requests a pause of over a minute, or still throttles after 30 seconds without a delivery. */
   "failing_since": string | null
+  /** Until when the webhook sends nothing because its receiver returned 429, or 503 with `Retry-After`. Null if there is no such pause. A resume, a replay or a new URL ends it. */
+  "throttled_until": string | null
   /** Topics that the webhook subscribes to but that do not exist yet. Once created, they are delivered from their first record. */
   "missing_topics": (string)[]
   /** The number of records in the subscribed topics that the webhook has not read yet, as of about two seconds ago. Null except in the response to `getWebhook`. */

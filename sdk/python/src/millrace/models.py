@@ -372,6 +372,7 @@ class WebhookState:
     blocked_reason: str | None
     missed: WebhookMissed | None = None
     warning: str | None = None
+    throttled_until: datetime | None = None
 
 
 @dataclass(frozen=True)

@@ -123,6 +123,7 @@ function webhookProblem({ state }: Webhook): string {
   if (state.reason === 'failing') return 'Disabled after repeated failures'
   if (state.reason === 'dead_letters_full') return 'Disabled: too many dead letters'
   if (state.reason !== null) return 'Delivery is blocked'
+  if (state.throttled_until) return 'The receiver has requested a pause'
   if (state.breaker === 'open') return 'Deliveries are on hold after repeated failures'
   return state.waiting === 0
     ? 'The last delivery failed'

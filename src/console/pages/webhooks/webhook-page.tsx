@@ -10,6 +10,7 @@ import { Table } from '../../ui/table.tsx'
 import { Time } from '../../ui/values.tsx'
 import { explainFailure, isFailure } from '../../webhooks/explain-failure.ts'
 import { MissedNotice } from '../../webhooks/missed-notice.tsx'
+import { ThrottledNotice } from '../../webhooks/throttled-notice.tsx'
 import { Change } from '../definitions/definition-actions.tsx'
 import { settingsOf } from '../definitions/definition-form.tsx'
 import { Attempts, useAttempts } from './attempts.tsx'
@@ -113,6 +114,11 @@ function Diagnosis({ webhook }: Props) {
           {denial && <p>{denial}</p>}
           {STOP_REASONS[reason][1]}
         </Notice>
+      )}
+      {!reason && webhook.state.throttled_until && (
+        <ThrottledNotice until={webhook.state.throttled_until}>
+          <Change type="webhook" verb="resume" of={[{ id: webhook.id }]} />
+        </ThrottledNotice>
       )}
       {webhook.state.missed && <MissedNotice missed={webhook.state.missed} />}
       {webhook.state.warning && (

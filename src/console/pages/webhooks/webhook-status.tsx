@@ -7,6 +7,7 @@ export function WebhookStatus({ webhook: { state } }: { readonly webhook: Webhoo
   if (state.reason !== null)
     return <Badge tone="bad">{state.status === 'disabled' ? 'Disabled' : 'Blocked'}</Badge>
   if (state.failing_since !== null) return <Badge tone="bad">Failing</Badge>
+  if (state.throttled_until) return <Badge tone="warning">Throttled</Badge>
   if (state.missing_topics.length > 0) return <Badge tone="warning">Topic missing</Badge>
   return <Badge tone="good">Active</Badge>
 }

@@ -16,6 +16,7 @@ const NEW_STATE = {
   reason: null,
   since: null,
   failing_since: null,
+  throttled_until: null,
   missing_topics: [],
   lag: null,
   breaker: null,
@@ -105,7 +106,7 @@ export const WEBHOOK_ROUTE_DOCS = {
   resumeWebhook: {
     summary: 'Resume a webhook',
     description:
-      'Restarts delivery for a paused or disabled webhook. It continues where it stopped, so it also delivers the records that arrived in the meantime.',
+      'Restarts delivery for a paused or disabled webhook. It continues where it stopped, so it also delivers the records that arrived in the meantime. Also ends a pause that the receiver has requested.',
     responses: { 200: 'The webhook is active.' },
     example: { parameters, response: WEBHOOK },
   },

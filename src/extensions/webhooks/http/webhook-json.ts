@@ -65,6 +65,7 @@ export function webhookJson(
       reason: pause?.reason ?? blockedReason,
       since: formatTime(pause?.atMs ?? null),
       failing_since: formatTime(failingSinceMs),
+      throttled_until: formatTime(status?.throttledUntilMs ?? null),
       missing_topics: definition.topics.filter((topic) => port.sourceTopics?.find(topic) === null),
       lag,
       breaker: status?.breaker ?? null,
@@ -85,6 +86,7 @@ export function missedJson({ count, firstMs, lastMs }: MissedRecords) {
   return { count, first_at: formatTime(firstMs), last_at: formatTime(lastMs) }
 }
 
-function formatTime(ms: number | null): string | null {
+/** Formats Unix milliseconds as an RFC 3339 timestamp. */
+export function formatTime(ms: number | null): string | null {
   return ms === null ? null : new Date(ms).toISOString()
 }

@@ -81,7 +81,10 @@ const STATE = exactObject('WebhookState', {
         'When the webhook was paused or disabled, or null while it is active, `unauthorized` or `secrets_unavailable`.',
       ),
       failing_since: nullableString(
-        'When the current streak of failed webhook requests began, or null if the receiver is healthy.',
+        'When the current streak of failed webhook requests began, or null if the receiver is healthy. Throttling counts as a failure if the receiver requests a pause of over a minute, or still throttles after 30 seconds without a delivery.',
+      ),
+      throttled_until: nullableString(
+        'Until when the webhook sends nothing because its receiver returned 429, or 503 with `Retry-After`. Null if there is no such pause. A resume, a replay or a new URL ends it.',
       ),
       missing_topics: arrayOf(
         WEBHOOK_TOPIC_SCHEMA,

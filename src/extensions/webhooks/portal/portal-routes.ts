@@ -22,7 +22,7 @@ import { needsAttemptSearch } from '../http/resolve-replays.ts'
 import { sendTestEvent } from '../http/send-test-event.ts'
 import { EVENT_TYPES_SCHEMA } from '../http/tenant-schemas.ts'
 import type { WebhookFacade } from '../http/webhook-facade.ts'
-import { missedJson } from '../http/webhook-json.ts'
+import { formatTime, missedJson } from '../http/webhook-json.ts'
 import { SECRET_ROTATION_SCHEMA, WEBHOOK_ID_PARAMETER, WEBHOOK_ID_SCHEMA } from '../http/webhook-schemas.ts'
 import { publicKeyOf } from '../message/signatures.ts'
 import type { Webhook, WebhookState } from '../state/commands.ts'
@@ -302,7 +302,8 @@ function endpointJson(
     event_types: definition.event_types ?? [],
     status: webhookStatus(webhook, isBlocked),
     reason: pause?.reason ?? (isBlocked ? 'unavailable' : null),
-    failing_since: failingSinceMs === null ? null : new Date(failingSinceMs).toISOString(),
+    failing_since: formatTime(failingSinceMs),
+    throttled_until: formatTime(status?.throttledUntilMs ?? null),
     missed: missed === undefined || missed.count === 0 ? null : missedJson(missed),
     // Not the lag, which includes the events of other tenants.
     waiting: status?.waiting ?? null,

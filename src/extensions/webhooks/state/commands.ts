@@ -223,6 +223,8 @@ export interface WebhookState {
  */
 export interface WebhookLiveStatus {
   readonly breaker: 'closed' | 'open' | 'half_open'
+  /** When the pause that the receiver has requested ends. Earlier releases do not send it. */
+  readonly throttledUntilMs?: number | null
   readonly inFlight: number
   readonly waiting: number
   readonly delivered: number

@@ -57,6 +57,7 @@ import {
 } from './undelivered-records.ts'
 import {
   CURSOR_BYTES,
+  isRestart,
   type StoredWebhook,
   UNFINISHED_DELIVERY_BYTES,
   WebhookStore,
@@ -175,7 +176,10 @@ export class WebhookMachine
       context.uniqueId(),
     )
     const offsetCount = sumBy(replays, (item) => item.offsets.length + item.endOffset - item.startOffset)
-    if (added.length + dropped.length === 0) return replyWith(requestId, { kind: 'replayed', offsetCount })
+    // An empty `changed` event makes the worker pick up the new cursors, and end the receiver's pause.
+    const restart: WebhookEvent = { kind: 'changed', id, change: {} }
+    if (added.length + dropped.length === 0)
+      return replyWith(requestId, { kind: 'replayed', offsetCount }, [restart])
     const listedCount = sumBy(added, ({ upserted }) => upserted.length)
     const bytes = CURSOR_BYTES * added.length + UNFINISHED_DELIVERY_BYTES * listedCount
     const isSmall = stored.replays.size === 0 && listedCount <= SMALL_REPLAY_RECORDS_MAX
@@ -190,9 +194,7 @@ export class WebhookMachine
     if (limit !== null) return replyWith(requestId, { kind: 'too-many', limit })
     const events = added.map((update): WebhookEvent => ({ kind: 'cursor-updated', update }))
     for (const cursor of dropped) events.push({ kind: 'cursor-dropped', id, cursor })
-    // An empty `changed` event makes the worker pick up the new cursors.
-    events.push({ kind: 'changed', id, change: {} })
-    return replyWith(requestId, { kind: 'replayed', offsetCount }, events)
+    return replyWith(requestId, { kind: 'replayed', offsetCount }, [...events, restart])
   }
 
   apply(event: WebhookEvent): void {
@@ -380,7 +382,10 @@ export class WebhookMachine
     events: readonly WebhookEvent[],
     { isNew = false, secret }: { readonly isNew?: boolean; readonly secret?: string | undefined } = {},
   ): Decision {
-    const state = this.#stateOf(webhook)
+    const { status, ...rest } = this.#stateOf(webhook)
+    // The worker ends the receiver's pause only after this decision.
+    const isEnding = status !== null && events.some(isRestart)
+    const state = { ...rest, status: isEnding ? { ...status, throttledUntilMs: null } : status }
     return replyWith(
       requestId,
       { kind: 'webhook', state, isNew, ...(secret !== undefined && { secret }) },

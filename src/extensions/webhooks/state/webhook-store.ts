@@ -1,5 +1,5 @@
 import { textBytes } from '../../../base/byte-account.ts'
-import { getOrCreate, sumBy } from '../../../base/collections.ts'
+import { getOrCreate, isSameJson, sumBy } from '../../../base/collections.ts'
 import type { MemoryAccount } from '../../../base/memory-pool.ts'
 import { type PartitionMemory, unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
 import { partitionKey } from '../../../state-machine/service/output-buffer/output-buffer.ts'
@@ -60,6 +60,11 @@ export function webhookBytes({ definition, owner }: Pick<Webhook, 'definition' |
   return OVERHEAD_BYTES + 2 * textBytes(JSON.stringify([definition, owner]))
 }
 
+/** Returns whether an event is a resume or a replay, which end a pause that the receiver has requested. */
+export function isRestart(event: WebhookEvent): boolean {
+  return event.kind === 'changed' && (event.change.pause === null || isSameJson(event.change, {}))
+}
+
 function cursorBytesOf(cursor: DeliveryCursor | undefined): number {
   return cursor === undefined ? 0 : CURSOR_BYTES + UNFINISHED_DELIVERY_BYTES * cursor.unfinished.size
 }
@@ -77,6 +82,8 @@ export class WebhookStore {
   readonly memory: PartitionMemory
   /** Called when a webhook is created, changed or deleted. Set by the worker. */
   onChange: (id: string) => void = () => {}
+  /** Called before `onChange` if the change is a resume or a replay. Set by the worker. */
+  onRestart: (stored: StoredWebhook) => void = () => {}
   /**
    * Metric counters that the worker updates: attempts by result, and records deleted before delivery
    * (`missed`).
@@ -150,6 +157,7 @@ export class WebhookStore {
         stored.webhook = { ...stored.webhook, ...event.change }
         stored.byteLength = webhookBytes(stored.webhook)
         this.#charge(stored.webhook, stored.byteLength + stored.cursorBytes)
+        if (isRestart(event)) this.onRestart(stored)
         if (event.isProgress !== true) this.onChange(event.id)
         return
       }

@@ -27,6 +27,8 @@ export interface WebhookDelivery {
   dueMs: number
   /** The earliest time of the next attempt on the monotonic clock, which the retry timer uses. */
   dueMonotonicMs: number
+  /** The value of `dueMonotonicMs` without the delay that the receiver has requested. */
+  plannedMonotonicMs?: number
   /** Deliveries with the same ordering key are sent one at a time. Null if the delivery is unordered. */
   orderingKey: string | null
   /** The record, or null if it must be reloaded from its partition before it is sent. */

@@ -46,6 +46,8 @@ interface RequestOutcome {
   readonly isRetry: boolean
   /** Whether the failure is probably one of a run of failing records. See `ReadyQueue`. */
   readonly isExcused: boolean
+  /** Whether the receiver rejected this record, or has accepted another since this one first failed. */
+  readonly isRecordSpecific: boolean
   /** Whether this was the record's last attempt. */
   readonly isLast: boolean
   readonly response: AttemptOutcome
@@ -74,6 +76,10 @@ export class ReceiverState {
   #rateLimiter: WebhookRateLimiter | null
   /** The monotonic time until which the receiver has throttled all requests. */
   #throttledUntilMs = 0
+  /** When the latest pause that the receiver has requested ends, in Unix milliseconds. */
+  #requestedUntilMs: number | null = null
+  /** The monotonic time of the receiver's first throttling response since the last delivery. */
+  #throttledSinceMs: number | null = null
   /**
    * The number of pauses for 429 responses since the last delivery, and the last request that started before
    * the latest one.
@@ -137,9 +143,19 @@ export class ReceiverState {
     if (this.needsNewerRecords && webhookRetryDelayMs(retry, 1, 0) !== null) this.#breaker!.probeEarly()
   }
 
-  /** Lets an open circuit breaker probe now, because a user has resumed the webhook or started a replay. */
-  probeNow(): void {
+  /** Ends the receiver's pause and the wait of an open circuit breaker, because a user has requested deliveries. */
+  restart(): void {
+    this.#throttledUntilMs = 0
     this.#breaker?.probeNow()
+    // A resume has ended the stored failure streak, so the next failure must start another.
+    if (this.#webhook.failingSinceMs === null) this.#setFailingSince(null)
+  }
+
+  /** The end of the pause that the receiver has requested, in Unix milliseconds, or null if there is none. */
+  get requestedUntilMs(): number | null {
+    return this.#throttledUntilMs > this.#dependencies.environment.monotonicMs()
+      ? this.#requestedUntilMs
+      : null
   }
 
   /** The sequence number of the last request that has started. */
@@ -160,10 +176,10 @@ export class ReceiverState {
     if (webhook.version !== version) this.#isGone = false
     // The state machine reports a disabled webhook itself.
     if (isDisabled(webhook)) this.#isReportedFailing = true
-    if (pause !== null && webhook.pause === null) this.probeNow()
+    if (pause !== null && webhook.pause === null) this.#breaker?.probeNow()
     const hasUrlChanged = definition.url !== previous.url
     if (hasUrlChanged) {
-      this.#throttledUntilMs = 0
+      this.#throttledSinceMs = null
       this.#backoff = { count: 0, sequence: 0 }
     }
     // A resumed webhook gets the full `disable_after_ms` again.
@@ -212,15 +228,21 @@ export class ReceiverState {
     const { result, cause, isRetry, isExcused } = outcome
     const nowMs = environment.monotonicMs()
     const throttleMs = this.#nextThrottleMs(sequence, outcome)
+    if (this.#throttledUntilMs <= nowMs) this.#requestedUntilMs = null
     this.#throttledUntilMs = Math.max(this.#throttledUntilMs, nowMs + throttleMs)
     if (result === 'delivered') {
+      this.#throttledSinceMs = null
       this.#deliveredSequence = Math.max(this.#deliveredSequence, sequence)
       if (sequence > this.#backoff.sequence) this.#backoff.count = 0
+    }
+    if (result === 'throttled' && 'status' in outcome.response) {
+      this.#throttledSinceMs ??= nowMs
+      this.#requestedUntilMs = environment.wallMs() + Math.round(this.#throttledUntilMs - nowMs)
     }
     if (result === 'gone') {
       this.#isGone = true
       committer.disableWebhook(this.#webhook.id, 'gone')
-    } else if (result !== 'throttled') {
+    } else if (this.#affectsHealth(outcome, nowMs)) {
       this.#updateFailureStreak(result === 'delivered')
       this.#reportHealth(outcome)
     }
@@ -229,6 +251,18 @@ export class ReceiverState {
     // A receiver that throttles or rejects a record is up.
     if (cause === null || cause === 'record') return this.#logTransition(breaker!.recordSuccess(permit))
     return this.#logTransition(breaker!.recordFailure(permit, nowMs, evidenceOf(cause, isRetry || isExcused)))
+  }
+
+  /**
+   * Returns whether a result starts, continues or ends the failure streak. Throttling is a failure only if the pause
+   * is long or has been repeated for long. A request that was in flight when a long pause began does not end it.
+   */
+  #affectsHealth(outcome: RequestOutcome, nowMs: number): boolean {
+    const { result, response, isRecordSpecific, requestedDelayMs } = outcome
+    const isLongPause = Math.round(this.#throttledUntilMs - nowMs) > THROTTLE_MS_MAX
+    if (result !== 'throttled') return result === 'failed' || !isLongPause
+    if ('error' in response || (isRecordSpecific && requestedDelayMs === null)) return false
+    return isLongPause || nowMs - this.#throttledSinceMs! >= REPORTED_FAILING_MS_MIN
   }
 
   /** Reports when a webhook starts to fail persistently, and its first delivery after that. */
@@ -241,7 +275,9 @@ export class ReceiverState {
     const isLong = environment.wallMs() - (this.#failingSinceMs ?? 0) >= REPORTED_FAILING_MS_MIN
     // A short retry schedule can end sooner.
     const isPersistent =
-      (isLong && this.#failureCount >= REPORTED_FAILURES_MIN) || (isLast && this.#failureCount > 1)
+      result === 'throttled' ||
+      (isLong && this.#failureCount >= REPORTED_FAILURES_MIN) ||
+      (isLast && this.#failureCount > 1)
     if (this.#isReportedFailing ? !isDelivered : !isPersistent) return
     this.#isReportedFailing = !isDelivered
     if (isDelivered) committer.reportStatus(this.#webhook, 'endpoint.recovered')

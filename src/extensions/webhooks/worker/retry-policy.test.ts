@@ -42,18 +42,38 @@ describe('Retry-After parsing', () => {
     ['0', 0],
     ['120', 120_000],
     [' 7 ', 7_000],
-    ['99999999999999999999999', 86_400_000],
+    ['5.5', 6_000],
+    ['0.001', 1_000],
+    ['86400', 7_200_000],
+    ['99999999999999999999999', 7_200_000],
+    ['9'.repeat(400), 7_200_000],
+    [String(NOW_MS / 1_000 + 60), 60_000],
+    [`${NOW_MS / 1_000 + 60}.25`, 61_000],
+    [String(NOW_MS + 1_500), 1_500],
+    [String(NOW_MS / 1_000 - 60), 0],
+    ['2026-12-24T19:01:00+01:00', 60_000],
+    ['7, 9', 7_000],
+    ['Thu, 24 Dec 2026 18:01:00 GMT, Thu, 24 Dec 2026 18:02:00 GMT', 60_000],
+    ['Thu, 24 Dec 2026 18:01:00 UTC', 60_000],
+    ['Thu, 24 Dec 2026 14:31:00 -0330', 60_000],
+    ['Fri, 4 Dec 2026 18:01:00 +0000', 0],
     ['Thu, 24 Dec 2026 18:01:00 GMT', 60_000],
     ['Thursday, 24-Dec-26 18:01:00 GMT', 60_000],
     ['Thu Dec 24 18:01:00 2026', 60_000],
-    ['Tue Jan  5 18:01:00 2027', 86_400_000],
+    ['Tue Jan  5 18:01:00 2027', 7_200_000],
     ['Thu, 24 Dec 2026 17:59:60 GMT', 0],
     ['Sun, 06 Nov 1994 08:49:37 GMT', 0],
     ['Sunday, 06-Nov-94 08:49:37 GMT', 0],
-    ['Friday, 01-Jan-76 00:00:00 GMT', 86_400_000],
+    ['Friday, 01-Jan-76 00:00:00 GMT', 7_200_000],
     ['Friday, 01-Jan-77 00:00:00 GMT', 0],
   ])('parses %j', (value, waitMs) => {
     expect(parseRetryAfterMs(value, NOW_MS)).toBe(waitMs)
+  })
+
+  it.each([-3_600_000, 3_600_000])("is not affected by a receiver's clock that is off by %d ms", (skewMs) => {
+    const dateOf = (ms: number) => new Date(NOW_MS + skewMs + ms).toUTCString()
+    expect(parseRetryAfterMs(dateOf(5_000), NOW_MS, dateOf(0))).toBe(5_000)
+    expect(parseRetryAfterMs(String((NOW_MS + skewMs) / 1_000 + 5), NOW_MS, dateOf(0))).toBe(5_000)
   })
 
   it('resolves a two-digit year across a century boundary', () => {
@@ -67,9 +87,10 @@ describe('Retry-After parsing', () => {
     '',
     'soon',
     '-1',
-    '1.5',
+    '1.5.1',
+    'Infinity',
     '0x10',
-    '2026-12-24T18:01:00Z',
+    '2026-12-24T18:01:00',
     'Thu, 24 Dec 2026 18:01:00 CET',
     'Thu, 24 dec 2026 18:01:00 GMT',
     'Thu, 24 Foo 2026 18:01:00 GMT',

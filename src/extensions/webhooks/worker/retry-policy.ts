@@ -1,11 +1,11 @@
 import { backoffMs } from '../../../base/backoff.ts'
 import type { OutboundResponse, SendErrorCode } from '../../../base/http-sender.ts'
+import { parseRfc3339 } from '../../../base/rfc3339.ts'
 import { arrayOf, enumOf, exactObject, type JsonOf, number } from '../../../endpoint/json-schemas.ts'
 
 const SECOND_MS = 1_000
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS
-const DAY_MS = 24 * HOUR_MS
 
 const QUICK_RETRIES = [1, 2, 4, 8, 16].map((seconds) => seconds * SECOND_MS)
 const SLOW_RETRIES = [1, 5, 30, 120, 300, 600, 600].map((minutes) => minutes * MINUTE_MS)
@@ -30,7 +30,7 @@ export const RETRY_PROFILES = Object.keys(PROFILES) as (keyof typeof PROFILES)[]
 const RETRY_DELAY_MS_MAX = 7 * 24 * HOUR_MS
 export const WEBHOOK_RETRY_SCHEMA = exactObject('WebhookRetry', {
   description:
-    'The retry schedule for failed webhook deliveries. A `Retry-After` response header can lengthen a delay.',
+    'The retry schedule for failed webhook deliveries. A `Retry-After` response header can lengthen a delay to up to 2 hours.',
   properties: {
     schedule_ms: arrayOf(
       { type: 'integer', minimum: 0, maximum: RETRY_DELAY_MS_MAX },
@@ -78,24 +78,35 @@ export function throttleBackoffMs(
   return Math.round(backoffMs(count - 1, SECOND_MS, delayMsMax) * (1 + jitter * random))
 }
 
-/** The longest Retry-After delay that is honoured. */
-const RETRY_AFTER_MS_MAX = DAY_MS
+/** The longest Retry-After delay that is honoured. A receiver that needs longer repeats the header. */
+const RETRY_AFTER_MS_MAX = 2 * HOUR_MS
 
 /**
- * Parses a Retry-After header (seconds, or a date as in RFC 9110, 5.6.7) to a delay of at most one day.
- * Returns null if it is missing or invalid.
+ * Parses a Retry-After header to a delay of at most two hours, or returns null if it is missing or invalid. Accepts
+ * seconds, a date (RFC 9110 or 3339) and a Unix time. Of repeated headers, the first counts. A time is compared
+ * with `date`, the response's Date header, if possible, because the receiver's clock can be wrong.
  */
-export function parseRetryAfterMs(value: string | undefined, nowMs: number): number | null {
-  const text = value?.trim() ?? ''
-  const waitMs = /^\d+$/.test(text) ? Number(text) * SECOND_MS : parseHttpDateMs(text, nowMs) - nowMs
+export function parseRetryAfterMs(value: string | undefined, nowMs: number, date = ''): number | null {
+  if (value === undefined) return null
+  // The comma after the name of a day does not separate values.
+  const text = value.split(/(?<!^\s*[A-Za-z]+),/)[0]!.trim()
+  const number = /^\d+(?:\.\d+)?$/.test(text) ? Math.ceil(Number(text)) : Number.NaN
+  // A delay of over 30 years is a Unix time, in seconds or in milliseconds.
+  if (number < 1e9) return Math.min(RETRY_AFTER_MS_MAX, number * SECOND_MS)
+  const unixMs = number < 1e12 ? number * SECOND_MS : number
+  const atMs = unixMs || (parseRfc3339(text) ?? parseHttpDateMs(text, nowMs))
+  const waitMs = atMs - (parseHttpDateMs(date, nowMs) || nowMs)
   return Number.isNaN(waitMs) ? null : Math.min(RETRY_AFTER_MS_MAX, Math.max(0, waitMs))
 }
 
 const MONTHS = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec']
 const TIME = String.raw`(?<hour>\d\d):(?<minute>\d\d):(?<second>\d\d)`
+const ZONE = String.raw`(?:GMT|UTC|(?<offset>[+-]\d{4}))`
 const DATE_FORMATS = [
-  // Sun, 06 Nov 1994 08:49:37 GMT
-  new RegExp(String.raw`^[A-Z][a-z]{2}, (?<day>\d\d) (?<month>[A-Z][a-z]{2}) (?<year>\d{4}) ${TIME} GMT$`),
+  // Sun, 06 Nov 1994 08:49:37 GMT, or with an offset as in RFC 5322
+  new RegExp(
+    String.raw`^[A-Z][a-z]{2}, (?<day>\d\d?) (?<month>[A-Z][a-z]{2}) (?<year>\d{4}) ${TIME} ${ZONE}$`,
+  ),
   // Sunday, 06-Nov-94 08:49:37 GMT
   new RegExp(String.raw`^[A-Z][a-z]{5,8}, (?<day>\d\d)-(?<month>[A-Z][a-z]{2})-(?<year>\d\d) ${TIME} GMT$`),
   // Sun Nov  6 08:49:37 1994
@@ -107,7 +118,7 @@ function parseHttpDateMs(text: string, nowMs: number): number {
   for (const format of DATE_FORMATS) {
     const groups = format.exec(text)?.groups
     if (groups === undefined) continue
-    const { day, hour, minute, second } = groups
+    const { day, hour, minute, second, offset = 0 } = groups
     const month = MONTHS.indexOf(groups['month']!)
     const year =
       groups['year']!.length === 2 ? fullYear(Number(groups['year']), nowMs) : Number(groups['year'])
@@ -115,7 +126,8 @@ function parseHttpDateMs(text: string, nowMs: number): number {
     // Date.UTC rolls an out-of-range day over into the next month.
     const isValid = new Date(dayMs).getUTCMonth() === month && Number(hour) < 24 && Number(minute) < 60
     const inDayMs = Number(hour) * HOUR_MS + Number(minute) * MINUTE_MS + Number(second) * SECOND_MS
-    return isValid ? dayMs + inDayMs : Number.NaN
+    const offsetMs = Math.trunc(Number(offset) / 100) * HOUR_MS + (Number(offset) % 100) * MINUTE_MS
+    return isValid ? dayMs + inDayMs - offsetMs : Number.NaN
   }
   return Number.NaN
 }

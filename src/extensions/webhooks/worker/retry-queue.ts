@@ -79,6 +79,17 @@ export class RetryQueue {
     }
   }
 
+  /** Takes back the delays that the receiver has requested. Those of the retry schedule stay. */
+  cancelRequestedDelays(): void {
+    for (const delivery of [...this.#timers.keys()]) {
+      const { dueMonotonicMs, plannedMonotonicMs = dueMonotonicMs } = delivery
+      if (plannedMonotonicMs >= dueMonotonicMs) continue
+      this.cancel(delivery)
+      delivery.dueMonotonicMs = plannedMonotonicMs
+      this.add(delivery, false)
+    }
+  }
+
   /** Removes and returns the deliveries that match. */
   remove(matches: (delivery: WebhookDelivery) => boolean): readonly WebhookDelivery[] {
     const removed = [...this.#timers.keys(), ...this.#due].filter(matches)

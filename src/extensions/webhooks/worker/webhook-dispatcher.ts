@@ -141,8 +141,17 @@ export class WebhookDispatcher {
   /** Applies a change to the webhook. Requests in flight continue. */
   update(webhook: Webhook): void {
     if (this.#webhook.definition !== webhook.definition) this.filter = compileFilter(webhook.definition)
+    const hasUrlChanged = this.#webhook.definition.url !== webhook.definition.url
     this.#webhook = webhook
     this.#receiver.update(webhook)
+    if (hasUrlChanged) this.restart()
+    this.dispatch()
+  }
+
+  /** Ends every delay that the receiver has requested, after a resume, a replay or a change of the URL. */
+  restart(): void {
+    this.#receiver.restart()
+    this.#retries.cancelRequestedDelays()
     this.dispatch()
   }
 
@@ -153,6 +162,7 @@ export class WebhookDispatcher {
   get status(): WebhookLiveStatus {
     return {
       breaker: this.#receiver.breakerState,
+      throttledUntilMs: this.#receiver.requestedUntilMs,
       inFlight: this.#inFlight,
       waiting: this.#ready.size + this.#parkedCount,
       ...this.#counts,
@@ -251,7 +261,6 @@ export class WebhookDispatcher {
   restore(progress: PartitionProgress, unfinished: DeliveryCursor['unfinished']): void {
     const deliveries = restoreDeliveries(progress, unfinished, this.#dependencies.environment)
     for (const delivery of deliveries) progress.add(delivery, true)
-    if (progress.endOffset !== null) this.#receiver.probeNow()
     if (this.#webhook.definition.ordering === 'key') void this.#restoreKeyed(progress, deliveries)
     else for (const delivery of deliveries) this.#enqueueRestored(delivery)
     this.#enforceParkedLimit()
@@ -497,8 +506,8 @@ export class WebhookDispatcher {
       durationMs,
       number: delivery.attempts + 1,
     }
-    const retryAfter = 'error' in outcome ? undefined : outcome.headers['retry-after']
-    const requestedDelayMs = parseRetryAfterMs(retryAfter, calendarMs(environment))
+    const { 'retry-after': retryAfter, date } = 'error' in outcome ? {} : outcome.headers
+    const requestedDelayMs = parseRetryAfterMs(retryAfter, calendarMs(environment), date)
     const result =
       'error' in outcome ? classifySendError(outcome.error) : classifyResponse(outcome.status, retryAfter)
     const cause = result === 'failed' ? failureCauseOf(outcome) : null
@@ -521,6 +530,7 @@ export class WebhookDispatcher {
       isExcused:
         !wasRetry &&
         this.#ready.onResult(delivery, result === 'delivered' || result === 'failed' ? result : 'other'),
+      isRecordSpecific,
       isLast: this.#counts.dead > deadCount,
       response: outcome,
       requestedDelayMs,
@@ -553,7 +563,7 @@ export class WebhookDispatcher {
 
   /**
    * Schedules the retry of a throttled webhook delivery without counting an attempt. `ReceiverState` enforces
-   * the Retry-After delay for all records, until the webhook's URL changes.
+   * the Retry-After delay for all records.
    */
   #handleThrottled(delivery: WebhookDelivery, attempt: CompletedAttempt, hints: RetryHints): void {
     const { requestedDelayMs, isRecordSpecific } = hints
@@ -565,6 +575,7 @@ export class WebhookDispatcher {
     }
     const delayMs = throttleBackoffMs(retry, delivery.throttles, THROTTLE_MS_MAX, environment.random())
     delivery.dueMonotonicMs = environment.monotonicMs() + delayMs
+    delivery.plannedMonotonicMs = 0
     records.release(delivery)
     const nextMs = environment.wallMs() + Math.max(delayMs, requestedDelayMs)
     committer.recordAttempt(delivery, { ...attempt, state: 'throttled', nextMs })
@@ -593,6 +604,7 @@ export class WebhookDispatcher {
     const delayMs = Math.max(plannedDelayMs, requestedDelayMs)
     delivery.dueMs = environment.wallMs() + delayMs
     delivery.dueMonotonicMs = environment.monotonicMs() + delayMs
+    delivery.plannedMonotonicMs = delivery.dueMonotonicMs - (delayMs - plannedDelayMs)
     records.release(delivery)
     committer.recordAttempt(delivery, { ...attempt, state: 'failed', nextMs: delivery.dueMs })
     delivery.progress.markChanged(delivery)

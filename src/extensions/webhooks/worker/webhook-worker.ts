@@ -76,6 +76,8 @@ export class WebhookWorker implements ServiceWorker {
   readonly #scans = new Map<string, PartitionScanManager>()
   /** The names of the webhooks that have changed and need to be reconciled. */
   readonly #changed = new Set<string>()
+  /** The changed webhooks that a user has resumed or replayed. */
+  readonly #restarted = new WeakSet<StoredWebhook>()
   /** The latest metadata of each subscribed topic, or null for a topic that does not exist. */
   readonly #topics = new Map<string, SourceTopic | null>()
   /** Whether a webhook was changed or deleted, which may have left a topic without subscribers. */
@@ -131,6 +133,7 @@ export class WebhookWorker implements ServiceWorker {
     })
     store.retention = this.#expiry
     store.onChange = (id) => this.#markChanged(id)
+    store.onRestart = (stored) => this.#restarted.add(stored)
     store.canDecrypt = (webhook) => this.#cipher.decrypt(webhook) !== null
     store.remainderOf = (id, cursor) => this.#running.get(id)?.partitions.get(cursor)?.remainder()
     store.statusOf = (id) => this.#running.get(id)?.dispatcher.status ?? null
@@ -374,6 +377,7 @@ export class WebhookWorker implements ServiceWorker {
         partitions.set(name, this.#createProgress(stored, dispatcher, name, partition))
     for (const progress of partitions.values())
       this.#reconcileScan(progress, dispatcher.filter !== previousFilter)
+    if (this.#restarted.delete(stored)) dispatcher.restart()
   }
 
   /** Starts or stops reading a partition, depending on whether its webhook is paused. */
