@@ -38,6 +38,11 @@ export interface OutboundRequest {
    * connection.
    */
   readonly responseBytesMax: number
+  /**
+   * Set if a malformed or unfinished response is an error. By default, a complete status line suffices: if the
+   * rest is malformed, cut off or takes over a second, the response has the readable headers and no body.
+   */
+  readonly needsBody?: boolean
   readonly identity?: TlsIdentity
   /** Set if an application's customer controls the URL. `egress.allowed.networks` then does not apply. */
   readonly isForTenant?: boolean
@@ -54,7 +59,7 @@ export interface OutboundResponse {
 
 /** An outbound request that is still waiting for its response. */
 export interface PendingRequest {
-  /** Fails the request immediately. Data that has not left this host is never sent. */
+  /** Ends the request immediately, with an error unless its status has arrived. Data that has not left this host is never sent. */
   abort(): void
 }
 

@@ -2,12 +2,13 @@ import { createRequire } from 'node:module'
 import type { Socket } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
 import type { buildConnector } from 'undici'
+import type { ResponseHead } from './response-head.ts'
 import { READ_BUFFER, type Schedule, TlsTransport } from './tls-transport.ts'
 
 type ConnectorOptions = buildConnector.BuildOptions & ConnectionOptions
 
 /** An undici connector that also returns its TCP socket synchronously. */
-type Connector = (options: buildConnector.Options, callback: buildConnector.Callback) => Socket
+export type Connector = (options: buildConnector.Options, callback: buildConnector.Callback) => Socket
 
 const buildUndiciConnector = createRequire(import.meta.url)('undici/lib/core/connect.js') as (
   options: ConnectorOptions,
@@ -50,7 +51,20 @@ export function createConnector(settings: ConnectorOptions, schedule: Schedule):
     return tcp
   }
   return (options, callback) =>
-    (options.protocol === 'https:' ? connectEncrypted : connectPlaintext)(options, callback)
+    ignoreWriteErrors(
+      (options.protocol === 'https:' ? connectEncrypted : connectPlaintext)(options, callback),
+    )
+}
+
+/**
+ * Leaves it to the reading side to report a broken connection. A server may respond and close before it has
+ * read the request, and a write error would discard that response.
+ */
+function ignoreWriteErrors(tcp: Socket): Socket {
+  const { _write: write, _writev: writev } = tcp
+  tcp._write = (chunk, encoding, done) => write.call(tcp, chunk, encoding, () => done())
+  tcp._writev = (chunks, done) => writev!.call(tcp, chunks, () => done())
+  return tcp
 }
 
 /**
@@ -73,5 +87,30 @@ function resetOnAbort(socket: Socket, tcp: Socket): void {
   socket.destroy = (error) => {
     isAborted ||= error?.message === 'aborted'
     return destroy(error)
+  }
+}
+
+/**
+ * Passes the start of each response through a `ResponseHead` before undici can read it. undici closes the
+ * connection if bytes arrive between a response and the next request.
+ * @param tcp The TCP socket below `socket`, or `socket` itself.
+ * @returns A function to call just before each request is written.
+ */
+export function interceptHeads(socket: Socket, tcp: Socket): (head: ResponseHead) => void {
+  const push = socket.push.bind(socket)
+  let awaited: ResponseHead | null = null
+  let bytesReadBefore = 0
+  socket.push = (chunk: Buffer | null) => {
+    if (awaited === null || chunk === null) return push(chunk)
+    // Bytes that were waiting to be decrypted when the request was written cannot be its response.
+    const result = tcp.bytesRead === bytesReadBefore ? 'invalid' : awaited.add(chunk)
+    if (result === 'invalid') socket.destroy(new Error('the server sent no valid HTTP response'))
+    if (typeof result === 'string') return true
+    awaited = null
+    return push(result)
+  }
+  return (head) => {
+    awaited = head
+    bytesReadBefore = tcp.bytesRead
   }
 }

@@ -157,7 +157,7 @@ it('truncates an endless response and closes the connection', async () => {
   await closed.promise
 })
 
-it('times out and closes the connection if the response never starts or never ends', async () => {
+it('times out and closes the connection if a required body never starts or never ends', async () => {
   const closed: string[] = []
   let requestCount = 0
   const port = await startReceiver((request, response) => {
@@ -167,7 +167,9 @@ it('times out and closes the connection if the response never starts or never en
   })
   const fixture = createFixture()
   const outcomes = Promise.all(
-    ['silent', 'slow'].map((path) => fixture.outcome(`http://127.0.0.1:${port}/${path}`)),
+    ['silent', 'slow'].map((path) =>
+      fixture.outcome(`http://127.0.0.1:${port}/${path}`, { needsBody: true }),
+    ),
   )
   await until(() => requestCount === 2)
   fixture.environment.advance(5_000)
@@ -338,7 +340,7 @@ it('maps each kind of failure to its error code', async () => {
     await fixture.outcome(`http://127.0.0.1:${await raw('')}/`),
     await fixture.outcome(`http://127.0.0.1:${await raw('SSH-2.0-OpenSSH\r\n')}/`),
     await fixture.outcome(
-      `http://127.0.0.1:${await raw(`HTTP/1.1 200 OK\r\n${'a: b\r\n'.repeat(10_000)}`)}/`,
+      `http://127.0.0.1:${await raw(`HTTP/1.1 103 Early Hints\r\n${'a: b\r\n'.repeat(10_000)}`)}/`,
     ),
     await fixture.outcome(`https://127.0.0.1:${await raw('HTTP/1.1 400 Bad Request\r\n\r\n')}/`),
   ]

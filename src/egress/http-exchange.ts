@@ -2,24 +2,21 @@ import type { Dispatcher } from 'undici'
 import { ByteCollector } from '../base/byte-collector.ts'
 import type { Environment, Timer } from '../base/environment.ts'
 import type { OutboundRequest, OutboundResponse, PendingRequest, SendErrorCode } from '../base/http-sender.ts'
-
-/** The lowest status of a final response. Lower statuses (1xx) are informational. */
-const FINAL_STATUS_MIN = 200
-/**
- * Limits 1xx responses. Each costs as much to read as a final response, and a server could send them until
- * the timeout.
- */
-const INFORMATIONAL_RESPONSES_MAX = 20
+import { ResponseHead } from './response-head.ts'
 
 /** How much of an oversized response body is read and discarded so that the connection can be reused. */
 const DRAIN_BYTES_MAX = 64 * 1024
-const DRAIN_MS_MAX = 1_000
+/**
+ * How long the caller waits for the rest of a response after its status line. The connection stays open until
+ * the request's timeout, because the server may still be reading or processing the request.
+ */
+const REST_MS_MAX = 1_000
 
 type Settle = (response: OutboundResponse | { readonly error: SendErrorCode }) => void
 
 /**
  * The undici handler for one outbound request. It collects the response up to its size limit and enforces the
- * timeout.
+ * timeout. After a final status line, a failure results in that status, without a body.
  */
 export class HttpExchange implements Dispatcher.DispatchHandler, PendingRequest {
   readonly response: Promise<OutboundResponse | { readonly error: SendErrorCode }>
@@ -27,23 +24,28 @@ export class HttpExchange implements Dispatcher.DispatchHandler, PendingRequest 
   readonly #deferredResponses: DeferredResponses
   readonly #environment: Environment
   readonly #pending: Set<PendingRequest> | undefined
-  /** Limits the time spent discarding an oversized body. Null if the body has not exceeded its limit. */
-  #drainTimer: Timer | null = null
+  readonly #needsBody: boolean
+  /** Null until the final status line has arrived and decides the result. */
+  #restTimer: Timer | null = null
+  readonly #head = new ResponseHead(() => {
+    if (!this.#needsBody && !this.isSettled)
+      this.#restTimer = this.#environment.setTimer(REST_MS_MAX, () => this.#deliverHead())
+  })
   #settle: Settle | null = null
   #controller: Dispatcher.DispatchController | null = null
   /** Whether the request is waiting because no further connection can be opened now. */
   isQueued = false
   /** Called when undici has finished with the request. */
   onDone: () => void = () => {}
-  #informationalCount = 0
-  #status = 0
+  /** Called just before the request is written to its connection. */
+  onSend: (head: ResponseHead) => void = () => {}
   #headers: Readonly<Record<string, string>> = {}
   /** A copy of the body so far. Each retained chunk would keep a 64 KiB read buffer alive. */
   readonly #body = new ByteCollector()
   #bytesLeft: number
 
   constructor(
-    { timeoutMs, responseBytesMax }: OutboundRequest,
+    { timeoutMs, responseBytesMax, needsBody = false }: OutboundRequest,
     environment: Environment,
     deferredResponses: DeferredResponses,
     pending: Set<PendingRequest> | undefined,
@@ -52,6 +54,7 @@ export class HttpExchange implements Dispatcher.DispatchHandler, PendingRequest 
     this.#deferredResponses = deferredResponses
     this.#environment = environment
     this.#bytesLeft = responseBytesMax
+    this.#needsBody = needsBody
     this.response = new Promise((resolve) => {
       this.#settle = resolve
     })
@@ -69,27 +72,19 @@ export class HttpExchange implements Dispatcher.DispatchHandler, PendingRequest 
   }
 
   fail(error: SendErrorCode): void {
-    this.#takeResolver()?.({ error })
+    this.#timer.cancel()
+    if (this.#restTimer === null) this.#takeResolver()?.({ error })
+    else this.#deliverHead()
   }
 
   onRequestStart(controller: Dispatcher.DispatchController): void {
     // Nothing has been sent yet. Throw, because an abort would close a reusable connection.
     if (this.isSettled) throw new Error('the webhook request timed out while waiting for a connection')
     this.#controller = controller
+    this.onSend(this.#head)
   }
 
-  onResponseStart(
-    controller: Dispatcher.DispatchController,
-    status: number,
-    headers: Record<string, unknown>,
-  ): void {
-    if (status < FINAL_STATUS_MIN) {
-      this.#informationalCount++
-      if (this.#informationalCount > INFORMATIONAL_RESPONSES_MAX)
-        controller.abort(new Error('the webhook receiver sent too many informational (1xx) responses'))
-      return
-    }
-    this.#status = status
+  onResponseStart(_: Dispatcher.DispatchController, _status: number, headers: Record<string, unknown>): void {
     // undici returns a repeated header as an array.
     for (const name in headers) {
       const value = headers[name]
@@ -101,33 +96,29 @@ export class HttpExchange implements Dispatcher.DispatchHandler, PendingRequest 
   onResponseData(controller: Dispatcher.DispatchController, chunk: Buffer): void {
     if (!this.isSettled) this.#body.add(chunk.subarray(0, this.#bytesLeft))
     this.#bytesLeft -= chunk.length
-    if (this.#bytesLeft >= 0) return
-    const abort = (): void =>
+    if (this.#bytesLeft < 0) this.#deliverResponse()
+    if (this.#bytesLeft < -DRAIN_BYTES_MAX)
       controller.abort(new Error('stopped reading the webhook response at its size limit'))
-    if (!this.isSettled) {
-      this.#deliverResponse()
-      this.#drainTimer = this.#environment.setTimer(DRAIN_MS_MAX, abort)
-    }
-    if (this.#bytesLeft < -DRAIN_BYTES_MAX) abort()
   }
 
   onResponseEnd(): void {
+    this.#timer.cancel()
     this.#deliverResponse()
-    this.#finish()
+    this.onDone()
   }
 
   onResponseError(_: Dispatcher.DispatchController, error: Error): void {
     this.fail(classifySendError(error))
-    this.#finish()
-  }
-
-  #finish(): void {
-    this.#drainTimer?.cancel()
     this.onDone()
   }
 
-  #deliverResponse(): void {
-    const response = { status: this.#status, headers: this.#headers, body: this.#body.bytes.toString() }
+  /** Omits the partial body, which could end inside an echoed credential and thus escape redaction. */
+  #deliverHead(): void {
+    this.#deliverResponse(this.#head.headers, '')
+  }
+
+  #deliverResponse(headers = this.#headers, body = this.#body.bytes.toString()): void {
+    const response = { status: this.#head.status, headers, body }
     const settle = this.#takeResolver()
     if (settle !== null) this.#deferredResponses.add(() => settle(response))
   }
@@ -140,7 +131,7 @@ export class HttpExchange implements Dispatcher.DispatchHandler, PendingRequest 
     const settle = this.#settle
     this.#settle = null
     this.#body.clear()
-    this.#timer.cancel()
+    this.#restTimer?.cancel()
     this.#pending?.delete(this)
     return settle
   }

@@ -2,13 +2,13 @@ import type { LookupAddress } from 'node:dns'
 import { createRequire } from 'node:module'
 import { isIPv6 } from 'node:net'
 import { createSecureContext, type SecureContext } from 'node:tls'
-import type { Dispatcher, Pool } from 'undici'
+import type { Client, Dispatcher, Pool } from 'undici'
 import type { DescriptorBudget } from '../base/descriptor-budget.ts'
 import type { Environment } from '../base/environment.ts'
 import type { TlsIdentity } from '../base/http-sender.ts'
 import type { RoundRobin } from '../base/round-robin.ts'
 import { Wakeup } from '../base/timing.ts'
-import { createConnector } from './connector.ts'
+import { type Connector, createConnector, interceptHeads } from './connector.ts'
 import type { HttpExchange } from './http-exchange.ts'
 
 /**
@@ -17,6 +17,7 @@ import type { HttpExchange } from './http-exchange.ts'
  */
 const load = createRequire(import.meta.url)
 const UndiciPool = load('undici/lib/dispatcher/pool.js') as typeof Pool
+const UndiciClient = load('undici/lib/dispatcher/client.js') as typeof Client
 
 /** The maximum number of concurrent connections per origin. Further requests wait. */
 const CONNECTIONS_MAX = 4_096
@@ -47,6 +48,26 @@ function secureContextOf({ certificate, key, ca }: TlsIdentity): SecureContext |
   }
   defaultSecureContext ??= createSecureContext()
   return defaultSecureContext
+}
+
+/** Creates a client of the pool, which has one connection at a time, and shows each exchange its status line. */
+function createClient(origin: URL, options: Client.Options): Client {
+  let expectResponse: HttpExchange['onSend']
+  const client = new UndiciClient(origin, {
+    ...options,
+    connect: (target, callback) => {
+      const tcp = (options.connect as Connector)(target, (...result) => {
+        if (result[0] === null) expectResponse = interceptHeads(result[1], tcp)
+        callback(...result)
+      })
+    },
+  })
+  const dispatch = client.dispatch.bind(client)
+  client.dispatch = (request: Dispatcher.DispatchOptions & { exchange: HttpExchange }, handler) => {
+    request.exchange.onSend = (head) => expectResponse(head)
+    return dispatch(request, handler)
+  }
+  return client
 }
 
 interface OriginPoolOptions {
@@ -102,6 +123,7 @@ export class OriginPool {
     )
     this.#pool = new UndiciPool(origin, {
       connections: CONNECTIONS_MAX,
+      factory: createClient,
       // Disabled because each request has its own overall timeout.
       headersTimeout: 0,
       bodyTimeout: 0,
@@ -109,7 +131,7 @@ export class OriginPool {
         if (descriptors?.tryAcquire('connection') === false)
           return queueMicrotask(() => callback(NO_DESCRIPTOR_ERROR, null))
         this.#connectionCount++
-        connect(options, callback).once('close', () => {
+        return connect(options, callback).once('close', () => {
           this.#connectionCount--
           descriptors?.release('connection')
         })
@@ -138,7 +160,7 @@ export class OriginPool {
       // Wait for this iteration's timers, because the queued requests may have timed out too.
       if (this.#queue.length > 0) this.#environment.defer(() => this.#sendNext())
     }
-    this.#pool.dispatch(request, exchange)
+    this.#pool.dispatch(Object.assign(request, { exchange }), exchange)
   }
 
   #sendNext(): void {

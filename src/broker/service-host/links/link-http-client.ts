@@ -71,6 +71,7 @@ export class LinkHttpClient {
       body: Buffer.from(JSON.stringify({ ...body, cluster })),
       timeoutMs,
       responseBytesMax: RESPONSE_BYTES_MAX,
+      needsBody: true,
     })
     if ('error' in response)
       return { failure: `cannot reach ${url}: ${response.error}`, isUnsent: UNSENT.includes(response.error) }
