@@ -107,10 +107,8 @@ export async function withStore<Result>(
     throw usageError(
       `${location} is a broker's data directory; pass the path of a repository, preferably on another disk`,
     )
-  const { AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL } = io.variables
-  const options = { endpoint: endpoint ?? AWS_ENDPOINT_URL_S3 ?? AWS_ENDPOINT_URL, region }
   try {
-    return await work(await openObjectStore(resolvedLocation, options, io.environment))
+    return await work(await openObjectStore(resolvedLocation, { endpoint, region }, io.environment))
   } catch (error) {
     throw translateBackupError(error)
   }

@@ -23,7 +23,8 @@ export async function openObjectStore(
   const [, bucket, prefix, query] = S3_URL.exec(location) ?? []
   if (bucket === undefined) return new DirectoryStore(location, confinedFileSystem(location), environment)
   const parameters = new URLSearchParams(query)
-  const endpoint = parameters.get('endpoint') ?? options.endpoint
+  const { configuredEndpoint } = await import('./s3-client.ts')
+  const endpoint = parameters.get('endpoint') ?? options.endpoint ?? (await configuredEndpoint())
   const region = parameters.get('region') ?? options.region
   const { S3Store } = await import('./s3-store.ts')
   return new S3Store({ bucket, prefix: prefix === '' ? '' : `${prefix}/`, endpoint, region }, environment)

@@ -12,13 +12,14 @@ type Interception = S3Reply | 'lose response' | undefined
  * Until the test ends, gives the AWS SDK dummy credentials and `variables`, and hides the machine's own AWS settings and
  * its metadata service.
  */
-function stubAwsVariables(variables: Readonly<Record<string, string | undefined>> = {}): void {
+export function stubAwsVariables(variables: Readonly<Record<string, string | undefined>> = {}): void {
   for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) vi.stubEnv(name, undefined)
   const all = {
     AWS_ACCESS_KEY_ID: 'dummy',
     AWS_SECRET_ACCESS_KEY: 'dummy',
     AWS_CONFIG_FILE: '/dev/null',
     AWS_SHARED_CREDENTIALS_FILE: '/dev/null',
+    AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED: 'true',
     AWS_EC2_METADATA_DISABLED: 'true',
     ...variables,
   }

@@ -64,7 +64,7 @@ export const s3Error = (status: number, Code: string, Message = Code, headers = 
 const NOT_IMPLEMENTED = s3Error(501, 'NotImplemented', 'a header asks for a feature that is not implemented')
 const PRECONDITION_FAILED = s3Error(412, 'PreconditionFailed')
 
-const signedRegion = ({ headers }: S3Request) => headers.authorization?.split('/')[2]
+export const signedRegion = ({ headers }: S3Request) => headers.authorization?.split('/')[2]
 
 export async function readS3Request(message: IncomingMessage): Promise<S3Request> {
   const { pathname, searchParams: query } = new URL(message.url!, 'http://localhost')
