@@ -383,12 +383,13 @@ async function startServing(
   add(opened, startMaintenanceTasks(settings, opened))
   add(opened, { erasures: new LazyErasures({ ...settings, ...opened }) })
   opened.links.start(loadAdminBackend)
-  httpServer?.onReady(opened, tcpListeners, loadAdminBackend)
   if (directory.health.failure !== null) throw directory.health.failure
   add(opened, { gateways: new GatewayListeners() })
   await opened.gateways.open(settings, security, httpServer)
   // `Broker` handles disk failures only from its construction on.
   if (directory.health.failure !== null) throw directory.health.failure
+  // This must be the last step: a ready broker serves on every listener, and its startup can no longer fail.
+  httpServer?.onReady(opened, tcpListeners, loadAdminBackend)
   return opened
 }
 

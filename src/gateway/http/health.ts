@@ -10,7 +10,7 @@ type Phase = 'recovering' | 'loading' | 'ready' | 'draining'
 
 const PHASE_DESCRIPTIONS: { readonly [Name in Exclude<Phase, 'ready'>]: string } = {
   recovering: 'the broker is recovering its data directory or waiting to join its cluster; see its log',
-  loading: 'the broker is loading topics, consumer groups and transactions',
+  loading: 'the broker is loading topics, consumer groups and transactions, or opening its listeners',
   draining: 'the broker is shutting down',
 }
 
