@@ -120,6 +120,7 @@ export class BrokerSecurity {
 
   close(): void {
     this.delegationTokens?.close()
+    this.#authentication.close()
   }
 
   /** Returns the SASL options of a Kafka listener, or null if the broker has no security configured. */

@@ -44,7 +44,8 @@ export class ListenerAuthentication {
   readonly #settings: BrokerSettings
   readonly #credentials: CredentialStores
   readonly #recorder: LoginRecorder
-  readonly #jwtValidators = new Map<NonKafkaListener, JwtValidator>()
+  readonly #jwtValidators = new Map<string, JwtValidator>()
+  readonly #closed = new AbortController()
 
   constructor(settings: BrokerSettings, credentials: CredentialStores, recorder: LoginRecorder) {
     this.#settings = settings
@@ -93,8 +94,17 @@ export class ListenerAuthentication {
   jwtValidatorOf(listener: NonKafkaListener): JwtValidator | null {
     const { options } = this.#settings
     if (!options.forListener(listener, 'OAUTHBEARER').isSet('sasl.oauthbearer.jwks.endpoint.url')) return null
+    return this.#jwtValidator(listener)
+  }
+
+  /** Stops refreshing the identity provider's keys. */
+  close(): void {
+    this.#closed.abort()
+  }
+
+  #jwtValidator(listener: string): JwtValidator {
     return getOrCreate(this.#jwtValidators, listener, () =>
-      createListenerJwtValidator(options, listener, this.#settings),
+      createListenerJwtValidator(this.#settings.options, listener, this.#settings, this.#closed.signal),
     )
   }
 
@@ -119,10 +129,7 @@ export class ListenerAuthentication {
         randomBytes: this.#randomBytes,
       })
     if (name === 'PLAIN') return plainMechanism(this.#usersOf(listener))
-    if (name === 'OAUTHBEARER')
-      return oauthBearerMechanism(
-        createListenerJwtValidator(this.#settings.options, listener, this.#settings),
-      )
+    if (name === 'OAUTHBEARER') return oauthBearerMechanism(this.#jwtValidator(listener))
     throw new OptionsError([`sasl.enabled.mechanisms: mechanism ${name} is not supported`])
   }
 

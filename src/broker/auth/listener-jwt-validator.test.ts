@@ -15,7 +15,7 @@ function createValidator(host: string, protocol: string, settings: Record<string
     'listener.security.protocol.map': `IN:${protocol}`,
     ...settings,
   })
-  return createListenerJwtValidator(options, 'IN', { environment, logger: silentLogger })
+  return createListenerJwtValidator(options, 'IN', { environment, logger: silentLogger }, AbortSignal.abort())
 }
 
 it('accepts unsigned tokens only if configured, and only on a loopback listener', async () => {

@@ -16,7 +16,7 @@ const UNSECURED_PREFIX = 'unsecured'
 const VALIDATOR_PREFIX = 'unsecuredValidator'
 
 /**
- * Creates the validator for a listener's OAuth bearer tokens (JWTs).
+ * Creates the validator for a listener's OAuth bearer tokens (JWTs). It refreshes its keys until `closed` is aborted.
  * @throws OptionsError if neither a JWKS URL nor unsigned tokens are configured, or if unsigned tokens would
  * be accepted from remote clients
  */
@@ -24,19 +24,22 @@ export function createListenerJwtValidator(
   options: BrokerOptions,
   listener: string,
   dependencies: Dependencies,
+  closed: AbortSignal,
 ): JwtValidator {
   const { environment, logger } = dependencies
   const values = options.forListener(listener, 'OAUTHBEARER')
   const url = values.get(JWKS_URL_CONFIG)
-  if (url === null) return createUnsecuredValidator(options, listener, dependencies)
+  const jaas = parseJaasOptions(values.get('sasl.jaas.config') ?? '')
+  if (url === null) return createUnsecuredValidator(options, listener, jaas, dependencies)
   const intervals = {
     refreshMs: values.get('sasl.oauthbearer.jwks.endpoint.refresh.ms'),
     retryMs: values.get('sasl.oauthbearer.jwks.endpoint.retry.backoff.ms'),
     retryMsMax: values.get('sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms'),
   }
-  const keys = new JwksCache(createJwksSource(url, environment), intervals, environment, logger)
-  // Fetch the keys now, so that a wrong URL is logged at startup.
-  void keys.refresh()
+  // As in Kafka, JAAS options name the provider's CA. The listener's own truststore is for its clients.
+  const source = createJwksSource(url, environment, { get: (name) => jaas.get(name) ?? null })
+  const keys = new JwksCache(source, intervals, environment, logger)
+  void keys.refreshUntil(closed)
   const rules: JwtClaimRules = {
     userClaim: values.get('sasl.oauthbearer.sub.claim.name'),
     scopeClaim: values.get('sasl.oauthbearer.scope.claim.name'),
@@ -55,9 +58,9 @@ export function createListenerJwtValidator(
 function createUnsecuredValidator(
   options: BrokerOptions,
   listener: string,
+  jaas: ReadonlyMap<string, string>,
   { environment, logger }: Dependencies,
 ): JwtValidator {
-  const jaas = parseJaasOptions(options.forListener(listener, 'OAUTHBEARER').get('sasl.jaas.config') ?? '')
   if (![...jaas.keys()].some((name) => name.startsWith(UNSECURED_PREFIX)))
     throw new OptionsError([
       `${JWKS_URL_CONFIG} is required: listener ${listener} uses OAUTHBEARER and needs the identity provider's keys to verify tokens`,

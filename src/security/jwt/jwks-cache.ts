@@ -13,11 +13,12 @@ import type { Environment } from '../../base/environment.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
-import type { JwksSource } from './jwks-source.ts'
+import { sleep, withTimeout } from '../../base/timing.ts'
+import { JWKS_TIMEOUT_MS, type JwksSource } from './jwks-source.ts'
 
 /** The JWKS refresh and retry intervals, from Kafka's `sasl.oauthbearer.jwks.endpoint.*` configs. */
 interface JwksRefreshOptions {
-  /** The age at which the cached keys are reloaded. */
+  /** The interval at which the keys are reloaded. */
   readonly refreshMs: number
   /** The initial backoff after a failed load. It doubles with each further failure. */
   readonly retryMs: number
@@ -28,7 +29,7 @@ interface JwksRefreshOptions {
 export interface SigningKey {
   /** The key's thumbprint (RFC 7638). A `kid` is optional, and the issuer can reuse it for another key. */
   readonly id: string
-  /** Returns whether the key is missing from the cached JWKS. Starts a refresh if one is due. */
+  /** Returns whether the key is missing from the cached JWKS. */
   readonly isWithdrawn: () => boolean
 }
 
@@ -37,12 +38,14 @@ export interface SigningKey {
  * send.
  */
 const RELOAD_INTERVAL_MS_MIN = 10_000
+/** Keeps a configured interval of 0 from flooding the issuer. */
+const REFRESH_MS_MIN = 100
 /** Each login searches all keys. */
 const KEYS_MAX = 100
 
 /**
- * Caches the token issuer's public keys (JWKS). The keys are reloaded during validation if they are stale or
- * do not include the token's key. If a reload fails, the cached keys stay in use.
+ * Caches the token issuer's public keys (JWKS). Only the lookup of an unknown key waits for the issuer, and
+ * for at most `JWKS_TIMEOUT_MS`. If a reload fails, the cached keys stay in use.
  */
 export class JwksCache {
   readonly #source: JwksSource
@@ -54,8 +57,6 @@ export class JwksCache {
   readonly #signingKeys = new WeakMap<CryptoKey, Promise<SigningKey>>()
   /** The monotonic time of the last load attempt. */
   #lastAttemptMs = Number.NEGATIVE_INFINITY
-  /** The monotonic time at which the keys must be reloaded. */
-  #nextRefreshMs = Number.NEGATIVE_INFINITY
   #failures = 0
   #loading: Promise<void> | null = null
 
@@ -66,22 +67,25 @@ export class JwksCache {
     this.#logger = logger
   }
 
-  /** Reloads the keys if a refresh is due. Never rejects; failures are logged. */
-  async refresh(): Promise<void> {
-    if (this.#environment.monotonicMs() >= this.#nextRefreshMs) await this.#loadCoalesced()
+  /** Loads the keys now and then periodically, also without logins. Never rejects; failures are logged. */
+  async refreshUntil(closed: AbortSignal): Promise<void> {
+    const { refreshMs, retryMs, retryMsMax } = this.#options
+    while (!closed.aborted) {
+      await this.#loadCoalesced()
+      const waitMs = this.#failures === 0 ? refreshMs : backoffMs(this.#failures - 1, retryMs, retryMsMax)
+      await sleep(this.#environment, Math.max(waitMs, REFRESH_MS_MIN), closed)
+    }
   }
 
   /** Returns the public key that matches a token's header. Rejects with a `jose` error if no key matches. */
   async keyOf(header: CompactJWSHeaderParameters, token: FlattenedJWSInput): Promise<CryptoKey> {
-    await this.refresh()
     const { errors } = await import('jose')
     try {
       return await this.#find(header, token)
     } catch (error) {
-      const isUnknownKey = error instanceof errors.JWKSNoMatchingKey
-      if (!isUnknownKey || !this.#mayReload) throw error
+      if (this.#keys !== null && !(error instanceof errors.JWKSNoMatchingKey)) throw error
     }
-    await this.#loadCoalesced()
+    await this.#reloadForUnknownKey()
     return await this.#find(header, token)
   }
 
@@ -95,20 +99,20 @@ export class JwksCache {
 
   /** Returns the signing key with this ID. Reloads an unknown key, which another broker may have seen first. */
   async findById(id: string): Promise<SigningKey> {
-    if (!this.#thumbprints.has(id) && this.#mayReload) await this.#loadCoalesced()
+    if (!this.#thumbprints.has(id)) await this.#reloadForUnknownKey()
     return this.#signingKey(id)
   }
 
   #signingKey(id: string): SigningKey {
-    const isWithdrawn = (): boolean => {
-      if (this.#environment.monotonicMs() >= this.#nextRefreshMs) void this.#loadCoalesced()
-      return !this.#thumbprints.has(id)
-    }
-    return { id, isWithdrawn }
+    return { id, isWithdrawn: () => !this.#thumbprints.has(id) }
   }
 
-  get #mayReload(): boolean {
-    return this.#environment.monotonicMs() - this.#lastAttemptMs >= RELOAD_INTERVAL_MS_MIN
+  /** Waits for the load in progress, or starts one unless the last was recent. */
+  async #reloadForUnknownKey(): Promise<void> {
+    const isRecent = this.#environment.monotonicMs() - this.#lastAttemptMs < RELOAD_INTERVAL_MS_MIN
+    if (isRecent && this.#loading === null) return
+    // A read from a hanging file system cannot be aborted.
+    await withTimeout(this.#environment, JWKS_TIMEOUT_MS, this.#loadCoalesced(), undefined)
   }
 
   async #find(header: CompactJWSHeaderParameters, token: FlattenedJWSInput): Promise<CryptoKey> {
@@ -125,7 +129,6 @@ export class JwksCache {
   }
 
   async #load(): Promise<void> {
-    const { refreshMs, retryMs, retryMsMax } = this.#options
     try {
       const { createLocalJWKSet } = await import('jose')
       const jwks: JSONWebKeySet = JSON.parse(await this.#source())
@@ -140,10 +143,8 @@ export class JwksCache {
       this.#thumbprints = thumbprints
       this.#keys = keys
       this.#failures = 0
-      this.#nextRefreshMs = this.#environment.monotonicMs() + refreshMs
     } catch (error) {
-      const waitMs = backoffMs(this.#failures++, retryMs, retryMsMax)
-      this.#nextRefreshMs = this.#environment.monotonicMs() + waitMs
+      this.#failures++
       this.#logger.warn("failed to load the identity provider's signing keys (JWKS)", {
         reason: messageOf(error),
         usingCachedKeys: this.#keys !== null,

@@ -9,11 +9,12 @@ import { ManualEnvironment } from '../../base/environment.ts'
 import { createJwksSource } from './jwks-source.ts'
 
 const BYTES_MAX = 128 * 1024
+const NO_TRUSTSTORE = { get: () => null }
 
 it('rereads a JWKS file on every call', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'key-set-'))
   const path = join(directory, 'keys of us.json')
-  const source = createJwksSource(pathToFileURL(path).href, new ManualEnvironment())
+  const source = createJwksSource(pathToFileURL(path).href, new ManualEnvironment(), NO_TRUSTSTORE)
   await expect(source()).rejects.toThrow('ENOENT')
   for (const text of ['one', 'zwölf']) {
     await writeFile(path, text)
@@ -46,7 +47,8 @@ it('fetches a JWKS, and fails on a redirect, a timeout, or an oversized or trunc
   })
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
   const { port } = server.address() as AddressInfo
-  const read = (path: string) => createJwksSource(`http://127.0.0.1:${port}${path}`, environment)()
+  const read = (path: string) =>
+    createJwksSource(`http://127.0.0.1:${port}${path}`, environment, NO_TRUSTSTORE)()
   expect(await read('/keys')).toBe('{"keys":[]}')
   await expect(read('/moved')).rejects.toThrow('302')
   await expect(read('/large')).rejects.toThrow('larger than')

@@ -4,6 +4,7 @@ import { fileURLToPath } from 'node:url'
 import { ByteCollector } from '../../base/byte-collector.ts'
 import type { Environment } from '../../base/environment.ts'
 import { decodeText } from '../../base/text.ts'
+import type { TruststoreOptions } from '../tls/tls-options.ts'
 
 /**
  * Fetches the current JSON Web Key Set (RFC 7517) as text. Rejects with an error that gives the reason for a
@@ -13,27 +14,34 @@ export type JwksSource = () => Promise<string>
 
 /** The maximum size of a JWKS document. A typical one has a few keys of at most 2 KB each. */
 const BYTES_MAX = 128 * 1024
-const TIMEOUT_MS = 5_000
+export const JWKS_TIMEOUT_MS = 5_000
 const OK = 200
 
 /**
  * Returns a function that loads a JWKS from the configured `file:`, `https:` or `http:` URL. Redirects are
  * not followed.
+ * @param truststore replaces the CAs that Node.js trusts, if it is set. Each download reads it again.
  */
-export function createJwksSource(address: string, environment: Environment): JwksSource {
+export function createJwksSource(
+  address: string,
+  environment: Environment,
+  truststore: TruststoreOptions,
+): JwksSource {
   const url = new URL(address)
   if (url.protocol === 'file:') return () => readText(createReadStream(fileURLToPath(url)))
-  return () => download(url, environment)
+  return () => download(url, environment, truststore)
 }
 
-async function download(url: URL, environment: Environment): Promise<string> {
+async function download(url: URL, environment: Environment, truststore: TruststoreOptions): Promise<string> {
+  const { loadTruststore } = await import('../tls/tls-stores.ts')
+  const ca = (await loadTruststore(truststore)).map(String)
   const controller = new AbortController()
-  const timer = environment.setTimer(TIMEOUT_MS, () => controller.abort())
+  const timer = environment.setTimer(JWKS_TIMEOUT_MS, () => controller.abort())
   try {
     const { get } = url.protocol === 'https:' ? await import('node:https') : await import('node:http')
     return await new Promise<string>((resolve, reject) => {
       const options = { signal: controller.signal, agent: false, headers: { accept: 'application/json' } }
-      const request = get(url, options, (response) => {
+      const request = get(url, { ...options, ...(ca.length > 0 && { ca }) }, (response) => {
         if (response.statusCode === OK) readText(response).then(resolve, reject)
         else {
           response.destroy()
@@ -44,7 +52,7 @@ async function download(url: URL, environment: Environment): Promise<string> {
     })
   } catch (error) {
     throw controller.signal.aborted
-      ? new Error(`the JWKS endpoint did not respond within ${TIMEOUT_MS} ms`)
+      ? new Error(`the JWKS endpoint did not respond within ${JWKS_TIMEOUT_MS} ms`)
       : error
   } finally {
     timer.cancel()

@@ -1,5 +1,6 @@
 import { exportJWK, generateKeyPair, type JWTPayload, SignJWT, UnsecuredJWT } from 'jose'
 import { beforeAll, describe, expect, it } from 'vitest'
+import { until } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
 import { oauthBearerMechanism } from '../sasl/oauthbearer.ts'
@@ -37,21 +38,31 @@ async function jwksOf(pairs: Readonly<Record<string, KeyPair>>): Promise<string>
 }
 
 /** Creates a JWT validator and a fake issuer whose JWKS the test can change. */
-async function createFixture(rules: Partial<JwtClaimRules> = {}) {
+async function createFixture(rules: Partial<JwtClaimRules> = {}, initialText?: string) {
   const environment = new ManualEnvironment()
-  const issuer = { text: await jwksOf({ one: first }), reads: 0 }
+  const issuer = { text: initialText ?? (await jwksOf({ one: first })), reads: 0, isHanging: false }
   const source = () => {
     issuer.reads++
+    if (issuer.isHanging) return new Promise<string>(() => {})
     return issuer.text === '' ? Promise.reject(new Error('issuer unavailable')) : Promise.resolve(issuer.text)
   }
   const keys = new JwksCache(source, TIMES, environment, silentLogger)
+  const closing = new AbortController()
+  void keys.refreshUntil(closing.signal)
+  const loaded = () => until(() => environment.pendingTimers > 0)
+  await loaded()
+  /** Advances the clock, and waits for the refresh that this starts. */
+  const elapse = (ms: number) => {
+    environment.advance(ms)
+    return loaded()
+  }
   const validator = new JwtValidator(keys, { ...RULES, ...rules }, environment, silentLogger)
   const nowSeconds = () => environment.wallMs() / 1_000
   const sign = (claims: object, kid = 'one', pair = first) =>
     new SignJWT({ sub: 'alice', iat: nowSeconds(), exp: nowSeconds() + 600, ...claims })
       .setProtectedHeader({ alg: 'ES256', kid })
       .sign(pair.privateKey)
-  return { environment, issuer, validator, sign, nowSeconds }
+  return { environment, issuer, validator, sign, nowSeconds, elapse, closing }
 }
 
 describe('signed JWTs', () => {
@@ -67,17 +78,17 @@ describe('signed JWTs', () => {
   })
 
   it('rejects a header that could contain a key that V8 would not hash', async () => {
-    const { validator, sign, issuer, environment } = await createFixture()
+    const { validator, sign, issuer, elapse } = await createFixture()
     const allowed = 'k'.repeat(11_000)
     const tooLong = 'k'.repeat(13_000)
     issuer.text = await jwksOf({ [allowed]: first, [tooLong]: first })
-    environment.advance(TIMES.refreshMs)
+    await elapse(TIMES.refreshMs)
     expect(await validator.validate(await sign({}, allowed))).toMatchObject({ isValid: true })
     expect(await validator.validate(await sign({}, tooLong))).toEqual(INVALID)
   })
 
   it('ends the sessions of a withdrawn key without a further login, even if its kid is reused', async () => {
-    const { validator, sign, issuer, environment } = await createFixture()
+    const { validator, sign, issuer, environment, elapse } = await createFixture()
     const token = await sign({ exp: 2 ** 40 })
     const authenticator = new CredentialAuthenticator({ environment, tokens: validator } as never)
     const principal = (await authenticator.verifyToken(token, 'host'))!
@@ -94,8 +105,8 @@ describe('signed JWTs', () => {
     const otherBroker = (await createFixture()).validator
     expect((await otherBroker.findSigningKey(key.id)!).isWithdrawn()).toBe(false)
     issuer.text = await jwksOf({ one: second })
-    environment.advance(TIMES.refreshMs)
-    await expect.poll(areRevoked).toEqual([true, true, true])
+    await elapse(TIMES.refreshMs)
+    expect(areRevoked()).toEqual([true, true, true])
   })
 
   it('tolerates clock skew and adds it to the expiry time', async () => {
@@ -179,46 +190,66 @@ describe('JWKS refresh', () => {
     expect(issuer.reads).toBe(2)
   })
 
-  it('rejects a removed key after the refresh interval', async () => {
-    const { validator, sign, issuer, environment } = await createFixture()
+  it('rejects a removed key after the refresh interval, at the first login', async () => {
+    const { validator, sign, issuer, elapse } = await createFixture()
     await validator.validate(await sign({}))
     issuer.text = await jwksOf({ two: second })
-    environment.advance(TIMES.refreshMs)
+    await elapse(TIMES.refreshMs)
     expect(await validator.validate(await sign({}))).toEqual(INVALID)
   })
 
   it('keeps the cached keys and retries with exponential backoff while the issuer is down', async () => {
-    const { validator, sign, issuer, environment } = await createFixture()
+    const { validator, sign, issuer, elapse } = await createFixture()
     await validator.validate(await sign({}))
     issuer.text = ''
-    environment.advance(TIMES.refreshMs)
+    await elapse(TIMES.refreshMs - 50)
     const readsAt: number[] = []
     for (let ms = 0; ms < 1_600; ms += 50) {
       const { reads } = issuer
+      await elapse(50)
       expect(await validator.validate(await sign({}))).toMatchObject({ isValid: true })
       if (issuer.reads > reads) readsAt.push(ms)
-      environment.advance(50)
     }
     expect(readsAt).toEqual([0, 100, 300, 700, 1_500])
   })
 
-  it('keeps the cached keys if the JWKS has too many', async () => {
+  it('delays only a token with an unknown key while the issuer hangs, and for at most 5 s', async () => {
     const { validator, sign, issuer, environment } = await createFixture()
+    issuer.isHanging = true
+    environment.advance(TIMES.refreshMs)
+    await until(() => issuer.reads === 2)
+    const unknown = validator.validate(await sign({}, 'two', second))
+    await until(() => environment.pendingTimers === 1)
+    expect(await validator.validate(await sign({}))).toMatchObject({ isValid: true })
+    environment.advance(5_000)
+    expect(await unknown).toEqual(INVALID)
+    expect(issuer.reads).toBe(2)
+  })
+
+  it('ends when the broker closes', async () => {
+    const { environment, closing } = await createFixture()
+    closing.abort()
+    expect(environment.pendingTimers).toBe(0)
+  })
+
+  it('keeps the cached keys if the JWKS has too many', async () => {
+    const { validator, sign, issuer, elapse } = await createFixture()
     await validator.validate(await sign({}))
     issuer.text = JSON.stringify({ keys: Array(101).fill({}) })
-    environment.advance(TIMES.refreshMs)
+    await elapse(TIMES.refreshMs)
     expect(await validator.validate(await sign({}))).toMatchObject({ isValid: true })
   })
 
   it('rejects tokens while the JWKS is unreadable, and recovers afterwards', async () => {
-    const { validator, sign, issuer, environment } = await createFixture()
-    const { text } = issuer
+    const { validator, sign, issuer, elapse } = await createFixture({}, '')
+    const text = await jwksOf({ one: first })
     for (const broken of ['', '{', '{}', '[]', 'null', text.replace('"x":"', '"x":"A')]) {
       issuer.text = broken
+      await elapse(TIMES.refreshMs)
       expect(await validator.validate(await sign({}))).toEqual(INVALID)
-      environment.advance(TIMES.refreshMs)
     }
     issuer.text = text
+    await elapse(TIMES.refreshMs)
     expect(await validator.validate(await sign({}))).toMatchObject({ isValid: true })
   })
 })

@@ -21,6 +21,11 @@ export interface TlsOptions {
   get<Name extends keyof TlsOptionValues>(name: Name): TlsOptionValues[Name]
 }
 
+/** Provides the configs that name trusted CA certificates. */
+export interface TruststoreOptions {
+  get(name: 'ssl.truststore.location' | 'ssl.truststore.certificates'): string | null
+}
+
 /** Thrown if a certificate, key or TLS config is unusable. The message names the config and the fix. */
 export class TlsError extends Error {
   override readonly name = 'TlsError'

@@ -10,7 +10,7 @@ import {
 } from 'node:tls'
 import { tryOrNull } from '../../base/errors.ts'
 import { DER_SEQUENCE, decodePem, isJks, withPemLineBreaks } from '../../base/pem.ts'
-import { TlsError, type TlsOptions } from './tls-options.ts'
+import { TlsError, type TlsOptions, type TruststoreOptions } from './tls-options.ts'
 
 /** The loaded keystore and truststore of a listener, with the options for its TLS context. */
 export interface TlsStores {
@@ -155,7 +155,8 @@ function parsePemKeystore(
   return { cert, key: key.export({ format: 'pem', type: 'pkcs8' }), chain }
 }
 
-async function loadTruststore(options: TlsOptions): Promise<readonly X509Certificate[]> {
+/** Returns the trusted certificates, or none if no truststore is set. @throws TlsError if it is unusable */
+export async function loadTruststore(options: TruststoreOptions): Promise<readonly X509Certificate[]> {
   const inline = options.get('ssl.truststore.certificates')
   if (inline !== null) return parseCertificates(inline, 'ssl.truststore.certificates')
   const location = options.get('ssl.truststore.location')
