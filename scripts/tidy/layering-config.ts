@@ -613,9 +613,10 @@ export const EDGES: readonly Edge[] = [
   { files: ['src/base/error-boundary.ts', 'src/broker/partition/scrubber.ts'], modules: ['node:events'] },
   {
     files: ['src/storage/files/node-file-system.ts'],
-    modules: ['node:fs', 'node:path'],
+    modules: ['node:fs', 'node:path', 'node:util'],
   },
-  { files: ['src/storage/files/flock.ts'], modules: ['node:module'] },
+  { files: ['src/storage/files/flock.ts'], modules: ['node:module', 'node:os'] },
+  { files: ['src/storage/files/statfs.ts'], modules: ['node:fs', 'node:module', 'node:util'] },
 ]
 
 /** The data path, where code must not allocate or copy per record. */

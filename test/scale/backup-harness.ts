@@ -1,4 +1,4 @@
-import { mkdtemp, rm, statfs } from 'node:fs/promises'
+import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Repository } from '../../src/backup/repository/repository.ts'
@@ -7,6 +7,7 @@ import { METADATA_TOPIC } from '../../src/broker/metadata/internal-topics.ts'
 import { createTopic } from '../../src/kafka-client/admin/topic-admin.ts'
 import type { Cluster } from '../../src/kafka-client/cluster.ts'
 import { Producer } from '../../src/kafka-client/produce/producer.ts'
+import { statFileSystem } from '../../src/storage/files/statfs.ts'
 import { openObjectStore } from '../../src/storage/objects/open-store.ts'
 import { defineHarness } from '../harness/define-harness.ts'
 import { decimal, integer, text, type Values } from '../harness/options.ts'
@@ -64,7 +65,7 @@ async function timeBackupCommand(...backupArgs: readonly string[]): Promise<numb
 
 async function run(options: Values<typeof OPTIONS>): Promise<void> {
   const bytes = options.gigabytes * GB
-  const { bavail, bsize } = await statfs(options.directory)
+  const { bavail, bsize } = await statFileSystem(options.directory)
   if (bavail * bsize < 3.3 * bytes)
     throw new Error(`not enough disk space in ${options.directory}: three times the data size is required`)
 

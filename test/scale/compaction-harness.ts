@@ -1,4 +1,4 @@
-import { mkdtemp, rm, statfs } from 'node:fs/promises'
+import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
@@ -10,6 +10,7 @@ import { encodeBatch } from '../../src/protocol/records.ts'
 import { LogCompactor } from '../../src/storage/compaction/log-compactor.ts'
 import { DataDirectory } from '../../src/storage/directory/data-directory.ts'
 import { nodeFileSystem } from '../../src/storage/files/node-file-system.ts'
+import { statFileSystem } from '../../src/storage/files/statfs.ts'
 import { DEFAULT_LOG_CONFIG } from '../../src/storage/log/log-config.ts'
 import { TailCache } from '../../src/storage/log/tail-cache.ts'
 import { defineHarness } from '../harness/define-harness.ts'
@@ -39,7 +40,7 @@ export const harness = defineHarness({
 async function writeLog(options: Values<typeof OPTIONS>) {
   const bytes = options.gigabytes * GB
   const keyCount = options.keys
-  const { bavail, bsize } = await statfs(options.directory)
+  const { bavail, bsize } = await statFileSystem(options.directory)
   if (bavail * bsize < 2.2 * bytes)
     throw new Error(`not enough disk space in ${options.directory}: twice the data size is required`)
 

@@ -1,5 +1,5 @@
 import { existsSync, readFileSync, statSync } from 'node:fs'
-import { access, constants, mkdtemp, open, rm, stat, statfs } from 'node:fs/promises'
+import { access, constants, mkdtemp, open, rm, stat } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { createServer } from 'node:net'
 import { totalmem } from 'node:os'
@@ -13,6 +13,7 @@ import { loadBlockDecoder } from '../../protocol/compression-lz4-block.ts'
 import { isCrc32cNative } from '../../protocol/crc32c.ts'
 import type { FileLock, FileSystem } from '../../storage/files/file-system.ts'
 import { bindFlock } from '../../storage/files/flock.ts'
+import { statFileSystem } from '../../storage/files/statfs.ts'
 import { nullIfMissing, StorageError } from '../../storage/files/storage-error.ts'
 import { formatBytes } from '../common/io/format-quantities.ts'
 
@@ -263,7 +264,7 @@ export function nearestExistingParent(path: string): string {
 }
 
 async function checkDiskSpace(directory: string): Promise<Diagnosis[]> {
-  const { bavail, bsize, type, ffree, files } = await statfs(directory)
+  const { bavail, bsize, type, ffree, files } = await statFileSystem(directory)
   const free = bavail * bsize
   const check = 'disk'
   const results: Diagnosis[] = []

@@ -1,4 +1,5 @@
 import { closeSync, openSync } from 'node:fs'
+import { constants } from 'node:os'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { loadPackagesExcept } from '../../../test/support/fakes/missing-packages.ts'
@@ -21,6 +22,19 @@ it.each([
   closeSync(first)
   expect(lockSecond(second)).toBe(true)
   closeSync(second)
+})
+
+it.each([installed, fallback])('does not report a failure as a held lock (binding %#)', (tryLock) => {
+  expect(() => tryLock(2 ** 30)).toThrow('flock(2) failed with EBADF')
+})
+
+it.each(['ENOLCK', 'ENOTSUP'] as const)('names %s from a file system without locks', (name) => {
+  const flockSync = () => {
+    throw Object.assign(new Error(), { errno: constants.errno[name] })
+  }
+  expect(() => bindFlock(() => ({ flockSync }))(0)).toThrow(
+    `${name}: use a file system that supports file locks`,
+  )
 })
 
 it('fails with both causes if no package provides flock', () => {

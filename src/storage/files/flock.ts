@@ -1,8 +1,10 @@
 import { createRequire } from 'node:module'
+import { constants } from 'node:os'
 
 /**
- * Takes an exclusive or shared flock(2) on an open file without blocking. Returns false if the lock was not granted.
- * The kernel releases the lock when the descriptor is closed or the process exits.
+ * Takes an exclusive or shared flock(2) on an open file without blocking. Returns false if another lock
+ * conflicts. The kernel releases the lock when the descriptor is closed or the process exits.
+ * @throws Error for any other failure, such as a file system without locks
  */
 export type TryLock = (fd: number, isShared?: boolean) => boolean
 
@@ -38,8 +40,8 @@ function bindFsExt(load: PackageLoader): TryLock {
     try {
       flockSync(fd, isShared ? 'shnb' : 'exnb')
       return true
-    } catch {
-      return false
+    } catch (error) {
+      return falseIfHeld((error as { errno: number }).errno)
     }
   }
 }
@@ -47,5 +49,14 @@ function bindFsExt(load: PackageLoader): TryLock {
 function bindKoffi(load: PackageLoader): TryLock {
   const koffi = load('koffi') as typeof import('koffi')
   const flock = koffi.load(null).func('int flock(int fd, int operation)')
-  return (fd, isShared) => flock(fd, (isShared ? LOCK_SH : LOCK_EX) | LOCK_NB) === 0
+  return (fd, isShared) =>
+    flock(fd, (isShared ? LOCK_SH : LOCK_EX) | LOCK_NB) === 0 || falseIfHeld(koffi.errno())
+}
+
+function falseIfHeld(errno: number): false {
+  if (errno === constants.errno.EWOULDBLOCK) return false
+  const name = Object.entries(constants.errno).find(([, value]) => value === errno)?.[0] ?? `errno ${errno}`
+  throw new Error(
+    `flock(2) failed with ${name}: use a file system that supports file locks, such as a local disk`,
+  )
 }

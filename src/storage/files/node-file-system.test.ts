@@ -1,6 +1,6 @@
-import { readdirSync, readlinkSync, statSync, writeFileSync } from 'node:fs'
+import { promises, readdirSync, readlinkSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
 import { nextTurn } from '../../../test/support/runtime/wait.ts'
 import { nodeFileSystem } from './node-file-system.ts'
@@ -75,4 +75,15 @@ it('runs queued calls after synchronous and asynchronous failures', async () => 
   )
   for (const outcome of await Promise.all(failedOpens)) expect(outcome).toBeInstanceOf(Error)
   expect((await nodeFileSystem.stat(directory))?.isDirectory).toBe(true)
+})
+
+it('counts disk space in fragments if the preferred transfer size is larger, as on virtiofs', async () => {
+  const real = await promises.statfs(directory)
+  const statfs = vi.spyOn(promises, 'statfs')
+  onTestFinished(() => statfs.mockRestore())
+  statfs.mockResolvedValue({ ...real, bsize: 256 * real.bsize, blocks: 30, bavail: 10 })
+  const fragmentBytes = (await nodeFileSystem.freeBytes(directory)) / 10
+  expect(fragmentBytes).toBeGreaterThanOrEqual(512)
+  expect(fragmentBytes).toBeLessThanOrEqual(real.bsize)
+  expect(await nodeFileSystem.totalBytes(directory)).toBe(30 * fragmentBytes)
 })

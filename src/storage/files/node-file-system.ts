@@ -1,10 +1,12 @@
 import * as fs from 'node:fs'
 import { basename, dirname } from 'node:path'
+import { callbackify } from 'node:util'
 import { systemEnvironment } from '../../base/environment.ts'
 import { IS_LINUX } from '../../base/platform.ts'
 import { BlockingIoPolicy } from './blocking-io-policy.ts'
 import type { FileLock, FileStat, FileSystem, OpenFile, OpenMode, SharedFileSystem } from './file-system.ts'
 import { bindFlock, type TryLock } from './flock.ts'
+import { statFileSystem } from './statfs.ts'
 import { nullIfMissing, StorageError, type StorageErrorKind } from './storage-error.ts'
 import { WriteThread } from './write-thread.ts'
 
@@ -313,11 +315,15 @@ const HOLDER_BYTES_MAX = 512
 async function lockFile(path: string, flags: number, content: string | null): Promise<FileLock> {
   tryLock ??= bindFlock()
   const fd = await run<number>(path, (done) => fs.open(path, flags, 0o644, done))
-  if (!tryLock(fd, content === null)) {
-    const bytes = Buffer.alloc(HOLDER_BYTES_MAX)
-    const holder = bytes.toString('utf8', 0, fs.readSync(fd, bytes, 0, bytes.length, 0)).trim()
+  try {
+    if (!tryLock(fd, content === null)) {
+      const bytes = Buffer.alloc(HOLDER_BYTES_MAX)
+      const holder = bytes.toString('utf8', 0, fs.readSync(fd, bytes, 0, bytes.length, 0)).trim()
+      throw new StorageError('locked', path, `in use by ${holder === '' ? 'another process' : holder}`)
+    }
+  } catch (error) {
     fs.closeSync(fd)
-    throw new StorageError('locked', path, `in use by ${holder === '' ? 'another process' : holder}`)
+    throw error instanceof StorageError ? error : translateErrno(error as Error, path)
   }
   if (content !== null) writeLockHolder(fd, content)
   return { release: () => fs.closeSync(fd) }
@@ -375,12 +381,12 @@ export const nodeFileSystem: FileSystem = {
   },
 
   async freeBytes(path) {
-    const stats = await run<fs.StatsFs>(path, (done) => fs.statfs(path, done))
+    const stats = await run<fs.StatsFs>(path, (done) => callbackify(statFileSystem)(path, done))
     return stats.bavail * stats.bsize
   },
 
   async totalBytes(path) {
-    const stats = await run<fs.StatsFs>(path, (done) => fs.statfs(path, done))
+    const stats = await run<fs.StatsFs>(path, (done) => callbackify(statFileSystem)(path, done))
     return stats.blocks * stats.bsize
   },
 
