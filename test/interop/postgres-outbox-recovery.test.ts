@@ -160,6 +160,28 @@ test('continues on a current replica at the same address, but not on a copy of t
   await broker.expectEffects({ jobs: [0], records: [1, 2], counters: [3] })
 })
 
+test('tells the tenants of a shared pooler apart, but not their roles', async (context) => {
+  const primary = await ownServer(context)
+  // This stores an address without a tenant, as earlier releases do for every user name.
+  const { broker, outbox } = await setUp(context, primary)
+  for (const role of ['app.production', 'other.production', 'app.staging'])
+    await outbox.sql(`CREATE ROLE "${role}" LOGIN SUPERUSER`)
+  const relay = outbox.startRelay('app.production')
+  await outbox.expectRows()
+  await relay.kill()
+  await outbox.insert([job(4)])
+  const copy = await ownServer(context, primary.copy())
+  await primary.kill()
+  await copy.moveTo(primary.port)
+  const moved = await openOutbox(context, copy, outbox.database, broker.http)
+  await logged(moved.startRelay('app.staging'), /stopped: .* may be a copy of .*tenant production/)
+  await moved.expectRows(READY)
+  // For the same tenant, the new server is a failover.
+  moved.startRelay('other.production')
+  await moved.expectRows()
+  await broker.expectEffects({ jobs: [0, 4], records: [1, 2], counters: [3] })
+})
+
 test('lists the rows in doubt that are older than the history, and no newer one', async (context) => {
   const { broker, outbox } = await setUp(context, postgres, {
     'service.memory.weights': 'jobs:100,counters:100,relay:1',

@@ -24,6 +24,33 @@ it.for([
 })
 
 it.for([
+  ['postgres.one:secret@db/shop', {}],
+  ['jane.doe.one:other@db/shop', {}],
+  ['app.one%7Cbouncer@db/shop', {}],
+  ['db/shop', { PGUSER: 'app.one' }],
+  ['app@db/shop?options=reference%3Done', {}],
+  ['jane.doe@db/shop?options=-c%20jit%3Doff%20endpoint%3Done-pooler', {}],
+  ['app@db/shop', { PGOPTIONS: 'project=one -c jit=off' }],
+  ['app:endpoint=one;secret@db/shop', {}],
+  ['app@db/shop', { PGPASSWORD: 'endpoint=one-pooler$secret;secret' }],
+] as const)('finds the tenant of a shared pooler in %s with %o', ([rest, variables]) => {
+  expect(parseDatabaseUrl(`postgres://${rest}`, variables).address).toBe('db:5432/shop (tenant one)')
+})
+
+it.for(['app:endpoint=secret@db/shop', 'app:a.secret@db/shop?options=-c%20my.project%3Done'])(
+  'finds no tenant in %s',
+  (rest) => expect(parseDatabaseUrl(`postgres://${rest}`, {}).address).toBe('db:5432/shop'),
+)
+
+it('finds the tenant in the password file', () => {
+  const path = `${testDirectory()}/pgpass`
+  writeFileSync(path, 'db:*:*:*:endpoint=ep-calm-1;secret\n', { mode: 0o600 })
+  vi.stubEnv('PGPASSFILE', path)
+  onTestFinished(() => void vi.unstubAllEnvs())
+  expect(parseDatabaseUrl('postgres://app@db/shop', {}).address).toBe('db:5432/shop (tenant ep-calm-1)')
+})
+
+it.for([
   ['', {}, /^set --database/],
   ['mysql://app:secret@db/shop', {}, /^set --database/],
   ['postgres://app:secret%@db/shop', {}, /percent-encoded/],

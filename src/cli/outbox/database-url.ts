@@ -15,7 +15,10 @@ import { readSettingsFile } from '../common/io/read-file.ts'
 
 /** A PostgreSQL database, which is reached with libpq's rules for TLS. The driver's own rules differ. */
 export interface Database {
-  /** `host:port/database` after PG* variables and defaults are applied. Never has a user or password. */
+  /**
+   * `host:port/database` after PG* variables and defaults are applied, and the tenant if the login names one. Never
+   * has a role or password.
+   */
   readonly address: string
   /** Whether the host is a loopback address, `localhost` or a Unix socket. */
   readonly isLocal: boolean
@@ -87,9 +90,10 @@ export function parseDatabaseUrl(url: string, variables: Io['variables']): Datab
     throw invalid('channel_binding', 'must be one of disable, prefer, require')
   const isSocket = host.startsWith('/')
 
+  const findPassword = () =>
+    setting('password') || passwordFromFile({ host: isSocket ? 'localhost' : host, port, database, user })
   const password = async () =>
-    setting('password') ||
-    passwordFromFile({ host: isSocket ? 'localhost' : host, port, database, user }) ||
+    findPassword() ||
     Promise.reject(
       new Error('the server requires a password: set it in the database URL, PGPASSWORD or ~/.pgpass'),
     )
@@ -113,8 +117,22 @@ export function parseDatabaseUrl(url: string, variables: Io['variables']): Datab
     if (second !== undefined && second.message !== first.message) first.message += `; ${second.message}`
     throw first
   }
-  const address = `${formatHostAndPort({ host, port })}/${database ?? ''}`
+  const tenant = tenantOf(user ?? '', tryOrNull(findPassword) ?? '', startup.options ?? '')
+  const address = `${formatHostAndPort({ host, port })}/${database ?? ''}${tenant ? ` (tenant ${tenant})` : ''}`
   return { address, isLocal: isSocket || isLoopback(host), connect }
+}
+
+/**
+ * Returns the project, branch or endpoint by which a shared pooler selects the server: from the options (Neon,
+ * Supabase), a prefix of the password (Neon), or `ROLE.TENANT` (Supabase, PlanetScale). The suffixes `-pooler` and
+ * `|NAME` only select a pool of the same server.
+ */
+function tenantOf(user: string, password: string, options: string): string | undefined {
+  const match =
+    /(?:^|\s|--)(?:endpoint|project|reference)=([\w-]+?)(?:-pooler)?(?![\w-])/.exec(options) ??
+    /^(?:endpoint|project)=([\w-]+?)(?:-pooler)?[;$]/.exec(password) ??
+    /\.([^.|]+)(?:\||$)/.exec(user)
+  return match?.[1]
 }
 
 /** Returns the first matching password in ~/.pgpass. The driver's own lookup is deprecated, and prints a warning. */
