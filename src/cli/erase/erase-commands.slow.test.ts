@@ -1,5 +1,4 @@
 import { writeFileSync } from 'node:fs'
-import { setTimeout } from 'node:timers/promises'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import type { ErasureSummary } from '../../../sdk/javascript/src/generated/paths.ts'
 import { runCli } from '../../../test/support/clients/run-cli.ts'
@@ -7,6 +6,7 @@ import { FaultyStore, OUTAGE } from '../../../test/support/fakes/faulty-store.ts
 import { AdminApi } from '../../../test/support/fixtures/admin-api.ts'
 import { TIERED } from '../../../test/support/fixtures/archive-fixture.ts'
 import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
+import { systemEnvironment } from '../../base/environment.ts'
 import { DelayedCopies } from '../../broker/erasure/delayed-copies.ts'
 import { TransactionalProducer } from '../../kafka-client/produce/transactional-producer.ts'
 
@@ -141,16 +141,18 @@ it('takes the totals of the dry run if its own count is too slow', async () => {
 }, 60_000)
 
 it('ignores the totals of a dry run if its own partial count has found more', async () => {
-  const { api, write, erase } = await start()
+  let skippedMs = 0
+  const environment = { ...systemEnvironment, monotonicMs: () => systemEnvironment.monotonicMs() + skippedMs }
+  const { api, write, erase } = await start({ dependencies: { environment } })
   await api.call('POST', '/v1/topics', { name: 'u' })
   await api.call('POST', '/v1/erasures/preview', { keys: ['a'] })
   await write('a', 'a')
   // The first topic takes a whole page's time, and the second never ends.
-  const slow = vi
-    .spyOn(DelayedCopies.prototype, 'count')
-    .mockImplementation((topic) =>
-      topic === 't' ? setTimeout(1_100, { count: 0, isComplete: true }) : new Promise(() => {}),
-    )
+  const slow = vi.spyOn(DelayedCopies.prototype, 'count').mockImplementation(async (topic) => {
+    if (topic !== 't') return new Promise(() => {})
+    skippedMs += 1_100
+    return { count: 0, isComplete: true }
+  })
   onTestFinished(() => slow.mockRestore())
   expect(await erase(['a'])).toMatchObject(counts(2, 0, false))
 }, 60_000)
