@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -49,16 +50,22 @@ export class SyntheticBucket {
       )
     if (request.method === 'PUT') {
       const content = await buffer(request)
-      if (this.#objects.has(key)) return response.writeHead(412).end()
+      if (request.headers['if-match'] !== this.#etagOf(key)) return response.writeHead(412).end()
       this.#objects.set(key, content)
       return response.end()
     }
+    if (request.method === 'DELETE') return response.writeHead(this.#objects.delete(key) ? 204 : 404).end()
     const content = this.#isGenerated(key) ? this.#generate(key) : this.#objects.get(key)
     if (content === undefined) return response.writeHead(404).end()
     const [first, last] = request.headers.range!.match(/\d+/g)!.map(Number) as [number, number]
     const bytes = content.subarray(first, last + 1)
     const range = `bytes ${first}-${first + bytes.length - 1}/${content.length}`
-    return response.writeHead(206, { 'content-range': range }).end(bytes)
+    return response.writeHead(206, { 'content-range': range, etag: this.#etagOf(key) ?? '' }).end(bytes)
+  }
+
+  #etagOf(key: string): string | undefined {
+    const content = this.#objects.get(key)
+    return content && `"${hash('md5', content.subarray(0, 512))}"`
   }
 
   #isGenerated(key: string): boolean {

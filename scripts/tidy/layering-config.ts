@@ -593,7 +593,10 @@ export const EDGES: readonly Edge[] = [
     modules: ['node:child_process', 'node:events'],
     calls: ['process'],
   },
-  { files: ['src/backup/repository/pack-file-writer.ts'], modules: ['node:crypto', 'node:zlib'] },
+  {
+    files: ['src/backup/repository/pack-file-writer.ts', 'src/storage/objects/s3-writes.ts'],
+    modules: ['node:crypto', 'node:zlib'],
+  },
   {
     files: ['src/backup/repository/pack-reader.ts', 'src/storage/erasure/erasure-objects.ts'],
     modules: ['node:crypto'],

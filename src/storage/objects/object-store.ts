@@ -33,6 +33,8 @@ export interface ObjectStore {
   /**
    * Writes an object. Each chunk of a stream is valid only until the next chunk is requested. Other content must
    * not change, and is written with one request. With `replacedVersion`, such content atomically replaces the object.
+   * The store may repeat a request, and then takes an object with the same bytes for its own. So if only one of several
+   * writers may succeed, their content must differ. A stream needs a key that no other writer uses meanwhile.
    * @throws StoreError `exists` if the key is in use, or has another version; the existing object is unchanged
    * @throws StoreError `locked` if another process is writing the same key
    */
@@ -58,9 +60,9 @@ export interface ObjectStore {
   /** Lists the unfinished uploads in the folder `prefix`, which ends with a slash. */
   listUploads(prefix: string): Promise<readonly UnfinishedUpload[]>
   /**
-   * Checks that the store enforces the conditions of `put`. It writes, so readers must not call it. Only a success
-   * is remembered, and makes further calls free.
-   * @throws StoreError `rejected`, which names what the store lacks
+   * Checks that the store enforces the conditions of `put`. It writes and deletes an object in `probes/`, so
+   * readers must not call it. `put` and `lock` do. Only a success is remembered, and makes further calls free.
+   * @throws UnsupportedStoreError
    */
   probe(signal?: AbortSignal): Promise<void>
   /** Deletes an object. Succeeds if the object does not exist. */
@@ -93,6 +95,13 @@ export class StoreError extends Error {
   constructor(kind: StoreErrorKind, message: string, options: { cause?: unknown } = {}) {
     super(message, options)
     this.kind = kind
+  }
+}
+
+/** The store lacks a feature that writers need. Other credentials or a retry would not help. */
+export class UnsupportedStoreError extends StoreError {
+  constructor(message: string) {
+    super('rejected', message)
   }
 }
 

@@ -3,7 +3,7 @@ import { S3Client, S3ServiceException } from '@aws-sdk/client-s3'
 import { loadConfig, NODE_REGION_CONFIG_FILE_OPTIONS, NODE_REGION_CONFIG_OPTIONS } from '@smithy/core/config'
 import { NODE_MAX_ATTEMPT_CONFIG_OPTIONS } from '@smithy/core/retry'
 import { StoreError, sanitizeForTerminal } from './object-store.ts'
-import { readDocument } from './s3-responses.ts'
+import { LISTING_BYTES_MAX, readDocument } from './s3-responses.ts'
 
 /** An S3 bucket and its connection settings. */
 export interface S3Location {
@@ -123,9 +123,11 @@ export function createS3Client(location: S3Location): S3Client {
         const result = await next(args)
         const response = result.response as RawResponse
         const isContent = commandName === 'GetObjectCommand' && response.statusCode < 300
+        // Only the CLI lists uploads, so the time to parse a long listing delays no broker.
+        const bytesMax = commandName === 'ListMultipartUploadsCommand' ? LISTING_BYTES_MAX : undefined
         // `scan` limits a listing itself.
         if (!isContent && commandName !== 'ListObjectsV2Command')
-          response.body = Readable.from([await readDocument(response.body)])
+          response.body = Readable.from([await readDocument(response.body, bytesMax)])
         return result
       },
     INNERMOST,

@@ -7,7 +7,7 @@ import { S3Lease } from './s3-lease.ts'
 /** An in-memory S3 object that supports conditional writes. */
 class MemoryObject {
   readonly url = 's3://place'
-  content: { holder: string; version: string } | null = null
+  content: { holder: string; version: string; modifiedMs?: number } | null = null
   isReachable = true
   #count = 0
 
@@ -90,4 +90,59 @@ it('keeps a lease while its holder renews it, and hands it over after it expires
   expect(second!.isHeld).toBe(true)
   await first.release()
   expect(object.content).not.toBeNull()
+})
+
+it('keeps a lease whose renewal seemed to fail, but took effect at once or later', async () => {
+  const environment = new ManualEnvironment()
+  const object = new MemoryObject()
+  const lease = await S3Lease.acquire(object, environment, 'first', 0, () => {})
+  const write = object.write.bind(object)
+  let late = async (): Promise<unknown> => null
+  const faults: (typeof write)[] = [
+    (...args) => write(...args).then(() => Promise.reject(new StoreError('unavailable', 'no answer'))),
+    (...args) => {
+      late = () => write(...args)
+      return Promise.reject(new StoreError('unavailable', 'no answer'))
+    },
+    (...args) => late().then(() => write(...args)),
+  ]
+  object.write = (...args) => (faults.shift() ?? write)(...args)
+  for (let second = 0; second < 45; second++) {
+    await advanceSeconds(environment, 1)
+    expect(lease.isHeld).toBe(true)
+  }
+  await lease.release()
+  expect({ faults, content: object.content }).toEqual({ faults: [], content: null })
+})
+
+it('does not take the lock of a process with the same name for its own', async () => {
+  const environment = new ManualEnvironment()
+  const object = new MemoryObject()
+  await S3Lease.acquire(object, environment, 'pod, process 1', 0, () => {})
+  const second = S3Lease.acquire(object, environment, 'pod, process 1', 0, () => {})
+  await expect(second).rejects.toMatchObject({ kind: 'locked' })
+})
+
+it.each([
+  ['takes over an abandoned lock', false, 'held'],
+  ['gives up on a holder that only looks gone to a wrong clock', true, 'locked'],
+])('%s, even without a timeout', async (_, isAlive, expected) => {
+  const environment = new ManualEnvironment()
+  const object = new MemoryObject()
+  const modifiedMs = environment.wallMs() - 3_600_000
+  object.content = { holder: 'other', version: 'a', modifiedMs }
+  let outcome = 'waiting'
+  void S3Lease.acquire(object, environment, 'next', 0, () => {})
+    .then(
+      () => 'held',
+      (error: StoreError) => error.kind,
+    )
+    .then((result) => {
+      outcome = result
+    })
+  await advanceSeconds(environment, 39)
+  expect(outcome).toBe('waiting')
+  if (isAlive) object.content = { holder: 'other', version: 'b', modifiedMs }
+  await advanceSeconds(environment, 4)
+  expect(outcome).toBe(expected)
 })

@@ -1,7 +1,6 @@
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { buffer } from 'node:stream/consumers'
 import { inspect } from 'node:util'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { systemEnvironment } from '../../base/environment.ts'
@@ -34,30 +33,6 @@ function sendForever(response: ServerResponse): void {
   response.on('drain', write)
   write()
 }
-
-it('sends parts with a CRC-32C instead of a SHA-256, and sends them again after a 503', async () => {
-  const received: unknown[] = []
-  const store = await storeWith(async (request, response) => {
-    const { headers } = request
-    const body = (await buffer(request)).toString()
-    received.push([
-      body,
-      headers['x-amz-content-sha256'],
-      headers['x-amz-checksum-crc32c'],
-      headers['if-none-match'],
-    ])
-    response.writeHead(received.length === 1 ? 503 : 200).end()
-  })
-  await store.put('a', [Buffer.from('1234'), Buffer.from('56789')])
-  expect(received).toEqual(new Array(2).fill(['123456789', 'UNSIGNED-PAYLOAD', '4waSgw==', '*']))
-})
-
-it.each([
-  [412, 'exists'],
-  [409, 'locked'],
-])('reports a write with status %i as %s', async (status, kind) => {
-  await expect((await replying(status, '')).put('a', [Buffer.from('x')])).rejects.toMatchObject({ kind })
-})
 
 it.each([
   ['the whole object', 200, 'abcdef', { 'content-length': 6 }],

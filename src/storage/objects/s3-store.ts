@@ -1,4 +1,5 @@
-import { Readable } from 'node:stream'
+import { PassThrough, Readable } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
 import {
   AbortMultipartUploadCommand,
   DeleteObjectCommand,
@@ -6,15 +7,13 @@ import {
   ListMultipartUploadsCommand,
   ListObjectsV2Command,
   PutObjectCommand,
-  type PutObjectCommandInput,
   type S3Client,
 } from '@aws-sdk/client-s3'
 import { Upload } from '@aws-sdk/lib-storage'
 import { sumBy } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
-import { TimeSlice } from '../../base/time-slice.ts'
-import { crc32c } from '../../protocol/crc32c.ts'
 import {
+  isStoreError,
   nullIfObjectMissing,
   type ObjectContent,
   type ObjectStore,
@@ -26,28 +25,29 @@ import {
 } from './object-store.ts'
 import { createS3Client, INNERMOST, type RawResponse, type S3Location, toStoreError } from './s3-client.ts'
 import { S3Lease } from './s3-lease.ts'
+import { probeStore, type S3Dialect } from './s3-probe.ts'
 import { extractObjects, LISTING_BYTES_MAX, readDocument, readRange } from './s3-responses.ts'
+import { addWriteMiddleware, Fingerprint, isConflictAfterRetry, type WriteOptions } from './s3-writes.ts'
 
 const PART_BYTES = 16 * 1024 * 1024
 const CONCURRENT_PARTS_MAX = 4
 /** The part of the lock object that is read. It names the holder. */
 const HOLDER_BYTES = 512
 
-/**
- * Stores objects in an S3 or S3-compatible bucket. The write lock requires conditional writes (If-None-Match,
- * If-Match), which AWS, MinIO and Ceph support.
- */
+/** Stores objects in an S3 or S3-compatible bucket. It probes the bucket before its first write. */
 export class S3Store implements ObjectStore {
   readonly url: string
   readonly #client: S3Client
   readonly #location: S3Location
   readonly #environment: Environment
+  #dialect: Promise<S3Dialect> | null = null
 
   constructor(location: S3Location, environment: Environment) {
     this.url = `s3://${location.bucket}/${location.prefix}`.replace(/\/$/, '')
     this.#location = location
     this.#environment = environment
     this.#client = createS3Client(location)
+    addWriteMiddleware(this.#client, environment)
   }
 
   #objectParams(key: string): { readonly Bucket: string; readonly Key: string } {
@@ -64,45 +64,87 @@ export class S3Store implements ObjectStore {
     signal?: AbortSignal,
     replacedVersion?: string,
   ): Promise<void> {
-    const condition = replacedVersion === undefined ? { IfNoneMatch: '*' } : { IfMatch: replacedVersion }
-    const params = { ...this.#objectParams(key), ...condition }
-    if (!(Symbol.asyncIterator in content)) {
-      const command = Buffer.isBuffer(content)
-        ? new PutObjectCommand({ ...params, Body: content })
-        : await this.#putPartsCommand(params, content)
-      await this.#translateErrors(key, () => this.#client.send(command, optionsFor(signal)))
-      return
-    }
-    const upload = new Upload({
-      client: this.#client,
-      params: { ...params, Body: Readable.from(copyChunks(content), { objectMode: false }) },
-      partSize: PART_BYTES,
-      queueSize: CONCURRENT_PARTS_MAX,
-    })
-    await this.#translateErrors(key, () => upload.done())
+    const { ChecksumAlgorithm, quote } = await this.#probeOnce(signal)
+    const condition =
+      replacedVersion === undefined ? { IfNoneMatch: '*' } : { IfMatch: quote + replacedVersion + quote }
+    const options = { ...condition, ChecksumAlgorithm }
+    await (Symbol.asyncIterator in content
+      ? this.#putStream(key, content, options, signal)
+      : this.#putBytes(key, content, options, signal))
   }
 
   /**
-   * Returns a request that sends `parts` without copying them. It has no SHA-256 signature of its content, which
-   * would cost more CPU than producing the records. TLS or a CRC-32C protects the content instead.
+   * Parts are sent without a copy, and without a SHA-256 signature of their content, which would cost more CPU than
+   * producing the records.
    */
-  async #putPartsCommand(params: PutObjectCommandInput, parts: readonly Buffer[]): Promise<PutObjectCommand> {
-    const input = { ...params, ContentLength: sumBy(parts, ({ length }) => length) }
-    // Some hosted services reject this checksum. AWS requires one for a bucket with Object Lock.
-    if (!this.#location.endpoint?.startsWith('https:')) {
-      const crc = Buffer.alloc(4)
-      const add = (part: Buffer) => crc.writeUInt32BE(crc32c(part, 0, part.length, crc.readUInt32BE()))
-      await new TimeSlice(this.#environment).map(parts, add)
-      input.ChecksumCRC32C = crc.toString('base64')
+  #putBytes(key: string, content: Buffer | readonly Buffer[], options: WriteOptions, signal?: AbortSignal) {
+    const parts = [content].flat()
+    const input = {
+      ...this.#objectParams(key),
+      ...options,
+      ContentLength: sumBy(parts, ({ length }) => length),
     }
     // The SDK neither hashes nor reads a body of an unknown type. It would not retry a request with a stream.
-    const command = new PutObjectCommand({ ...input, Body: parts as never })
-    command.middlewareStack.add(
-      (next) => (args) =>
-        next({ ...args, request: { ...(args.request as object), body: Readable.from(parts) } }),
-      INNERMOST,
-    )
-    return command
+    const command = new PutObjectCommand({ ...input, Body: content as never })
+    if (!Buffer.isBuffer(content))
+      command.middlewareStack.add(
+        (next) => (args) =>
+          next({ ...args, request: { ...(args.request as object), body: Readable.from(parts) } }),
+        INNERMOST,
+      )
+    const write = this.#client.send(command, optionsFor(signal))
+    return this.#confirm(key, write, () => Fingerprint.of(parts, this.#environment), signal)
+  }
+
+  async #putStream(key: string, content: AsyncIterable<Buffer>, options: WriteOptions, signal?: AbortSignal) {
+    const fingerprint = new Fingerprint()
+    const Body = new PassThrough()
+    // If its body fails, `Upload` waits for the parts in flight, aborts the upload and throws that error. Its own
+    // `abort` would return earlier.
+    pipeline(copyChunks(content, fingerprint), Body, { signal }).catch(() => {})
+    const params = { ...this.#objectParams(key), ...options, Body }
+    const upload = new Upload({
+      client: this.#client,
+      params,
+      partSize: PART_BYTES,
+      queueSize: CONCURRENT_PARTS_MAX,
+    })
+    try {
+      await this.#confirm(key, upload.done(), async () => fingerprint, signal)
+    } finally {
+      // A repeated CreateMultipartUpload leaves an upload whose ID only a listing reveals.
+      if (fingerprint.byteLength > PART_BYTES)
+        for (const left of await this.listUploads(key.replace(/[^/]*$/, '')).catch(() => []))
+          if (left.key === key) await left.abort().catch(() => {})
+    }
+  }
+
+  /**
+   * Waits for a write. If the SDK has repeated it and met a conflict, the stored bytes tell whether that was the
+   * first attempt. Not every store keeps metadata, or derives an ETag from the content.
+   */
+  #confirm(
+    key: string,
+    write: Promise<unknown>,
+    fingerprint: () => Promise<Fingerprint>,
+    signal?: AbortSignal,
+  ) {
+    const isStored = async () => {
+      const expected = await fingerprint()
+      const { Body } = await this.#client.send(
+        new GetObjectCommand(this.#objectParams(key)),
+        optionsFor(signal),
+      )
+      return expected.matches(Body as Readable)
+    }
+    return this.#translateErrors(key, async () => {
+      try {
+        await write
+      } catch (error) {
+        if (!isConflictAfterRetry(error)) throw error
+        if (!(await this.#translateErrors(key, isStored).catch(nullIfObjectMissing))) throw error
+      }
+    })
   }
 
   async get(
@@ -123,7 +165,9 @@ export class S3Store implements ObjectStore {
       const command = new GetObjectCommand({ ...this.#objectParams(key), Range })
       const response = await this.#client.send(command, optionsFor(signal))
       const bytes = await readRange(response, position, byteLength, spare, this.#environment)
-      return { bytes, version: response.ETag ?? '' }
+      // A proxy that compresses responses marks their ETags as weak.
+      const version = response.ETag?.replace(/^W\/|"/g, '') ?? ''
+      return { bytes, version, modifiedMs: response.LastModified?.getTime() }
     })
   }
 
@@ -166,48 +210,85 @@ export class S3Store implements ObjectStore {
     )
   }
 
-  async probe(): Promise<void> {}
+  async probe(signal?: AbortSignal): Promise<void> {
+    await this.#probeOnce(signal)
+  }
+
+  #probeOnce(signal?: AbortSignal): Promise<S3Dialect> {
+    if (this.#dialect !== null) return this.#dialect
+    const randomText = () => this.#environment.randomBytes(12).toString('hex')
+    const key = `probes/${randomText()}`
+    this.#dialect = probeStore({
+      url: this.url,
+      write: (options) => this.#putBytes(key, Buffer.from(randomText()), options, signal),
+      version: () => this.versionOf(key, signal),
+    }).finally(() => this.delete(key, signal).catch(() => {}))
+    this.#dialect.catch(() => {
+      this.#dialect = null
+    })
+    return this.#dialect
+  }
 
   async listUploads(prefix: string): Promise<UnfinishedUpload[]> {
-    const { Bucket, Key: Prefix } = this.#objectParams(prefix)
-    const list = new ListMultipartUploadsCommand({ Bucket, Prefix })
-    const { Uploads = [] } = await this.#translateErrors(prefix, () => this.#client.send(list))
-    return Uploads.map(({ Key = '', UploadId }) => {
-      const key = Key.slice(this.#location.prefix.length)
-      const command = new AbortMultipartUploadCommand({ Bucket, Key, UploadId })
-      const abort = async () => {
-        await this.#translateErrors(key, () => this.#client.send(command)).catch(nullIfObjectMissing)
+    const uploads = await this.#listUploads(prefix, this.#objectParams(prefix).Key)
+    if (uploads.length > 0 || this.#location.endpoint === undefined) return uploads
+    // MinIO finds uploads only by their whole key, or without a prefix, which other stores may deny.
+    return this.#listUploads(prefix).catch((error) =>
+      isStoreError(error, 'rejected') ? [] : Promise.reject(error),
+    )
+  }
+
+  async #listUploads(prefix: string, Prefix?: string): Promise<UnfinishedUpload[]> {
+    const { Bucket, Key: folder } = this.#objectParams(prefix)
+    const uploads: UnfinishedUpload[] = []
+    for (let KeyMarker: string | undefined, UploadIdMarker: string | undefined; ; ) {
+      const command = new ListMultipartUploadsCommand({ Bucket, Prefix, KeyMarker, UploadIdMarker })
+      const page = await this.#translateErrors(prefix, () => this.#client.send(command))
+      for (const { Key = '', UploadId } of page.Uploads ?? []) {
+        const key = Key.slice(this.#location.prefix.length)
+        const send = () => this.#client.send(new AbortMultipartUploadCommand({ Bucket, Key, UploadId }))
+        const abort = async () => void (await this.#translateErrors(key, send).catch(nullIfObjectMissing))
+        if (Key.startsWith(folder)) uploads.push({ key, abort })
       }
-      return { key, abort }
-    })
+      if (!page.IsTruncated) return uploads
+      if (page.NextKeyMarker === KeyMarker && page.NextUploadIdMarker === UploadIdMarker)
+        throw new StoreError('unavailable', `${this.url}/${prefix}: the server returned an invalid listing`)
+      KeyMarker = page.NextKeyMarker
+      UploadIdMarker = page.NextUploadIdMarker
+    }
   }
 
   close(): void {
     this.#client.destroy()
   }
 
-  lock(holder: string, timeoutMs: number, onWait: (message: string) => void): Promise<StoreLock> {
+  async lock(holder: string, timeoutMs: number, onWait: (message: string) => void): Promise<StoreLock> {
+    const { quote } = await this.#probeOnce()
     const key = 'lock'
     const leaseObject = {
       url: this.url,
       read: async () => {
-        const { bytes, version } = await this.#get(key, 0, HOLDER_BYTES)
-        return { holder: sanitizeForTerminal(bytes.toString()), version }
+        const { bytes, ...state } = await this.#get(key, 0, HOLDER_BYTES)
+        return { holder: sanitizeForTerminal(bytes.toString()), ...state }
       },
       write: (text: string, version: string | null) =>
-        this.#translateErrors(key, async () => {
-          const condition = version === null ? { IfNoneMatch: '*' } : { IfMatch: version }
-          const command = new PutObjectCommand({ ...this.#objectParams(key), Body: text, ...condition })
-          return (await this.#client.send(command)).ETag ?? ''
-        }),
+        this.put(key, Buffer.from(text), undefined, version ?? undefined),
       delete: async (version: string) => {
-        try {
-          await this.#client.send(new DeleteObjectCommand({ ...this.#objectParams(key), IfMatch: version }))
-        } catch (error) {
-          // An S3-compatible server may support conditional writes but not conditional deletes.
-          if (!(error instanceof Error) || error.name !== 'NotImplemented') throw error
-          await this.delete(key)
-        }
+        const command = new DeleteObjectCommand({
+          ...this.#objectParams(key),
+          IfMatch: quote + version + quote,
+        })
+        // Many stores ignore this condition, so a retry could delete the lock of the next holder.
+        let attempts = 0
+        command.middlewareStack.add(
+          (next) => async (args) => {
+            if (attempts++ > 0 && (await this.versionOf(key)) !== version)
+              throw new StoreError('exists', `${this.url}/${key} has a new holder`)
+            return next(args)
+          },
+          INNERMOST,
+        )
+        await this.#client.send(command)
       },
     }
     return S3Lease.acquire(leaseObject, this.#environment, holder, timeoutMs, onWait)
@@ -231,6 +312,9 @@ function optionsFor(abortSignal: AbortSignal | undefined) {
  * Copies each chunk, because the AWS SDK retains chunks until they are sent while the caller reuses its
  * buffers.
  */
-async function* copyChunks(content: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
-  for await (const bytes of content) yield Buffer.from(bytes)
+async function* copyChunks(content: AsyncIterable<Buffer>, fingerprint: Fingerprint): AsyncGenerator<Buffer> {
+  for await (const bytes of content) {
+    fingerprint.add(bytes)
+    yield Buffer.from(bytes)
+  }
 }
