@@ -16,3 +16,12 @@ it.each(['http://./', 'https://127.0.0.1../', 'https://a..example/'])(
     expect(parseDestination(url)).toMatch(/^invalid webhook URL/)
   },
 )
+
+it.each([
+  ['https://shop.example@127.0.0.1/', '127.0.0.1'],
+  ['https://shop.example:443@127.0.0.1/', '127.0.0.1'],
+  ['https://a@shop.example%2F@[::1]/', '::1'],
+  ['https://127.0.0.1#@shop.example/', '127.0.0.1'],
+])('gives the egress policy the real host of %s', (url, host) => {
+  expect(parseDestination(url)).toMatchObject({ host, origin: expect.not.stringContaining('shop') })
+})

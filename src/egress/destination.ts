@@ -1,3 +1,4 @@
+import { loginOf } from '../base/url-login.ts'
 import type { TargetPort } from './egress-policy.ts'
 
 /** The parsed URL of an outbound request, before DNS resolution. */
@@ -8,6 +9,8 @@ export interface Destination extends TargetPort {
   readonly path: string
   /** The host name or IP address, without IPv6 brackets. */
   readonly host: string
+  /** The headers that a request gets unless it sets them. Some firewalls reject a request without them. */
+  readonly defaultHeaders: Readonly<Record<string, string>>
 }
 
 const URL_CHARACTERS_MAX = 4_096
@@ -16,6 +19,7 @@ const URL_CHARACTERS_MAX = 4_096
  * last dot is stripped.
  */
 const EMPTY_LABEL = /(?:^|\.)\./
+const CLIENT_HEADERS = { Accept: '*/*', 'user-agent': 'Millrace' }
 const DEFAULT_PORTS = { 'http:': 80, 'https:': 443 } as const
 
 /** Parses and validates a user-supplied URL. Returns a user-facing error message if it is invalid. */
@@ -29,15 +33,15 @@ export function parseDestination(text: string): Destination | string {
   const { protocol } = url
   if (protocol !== 'https:' && protocol !== 'http:')
     return 'the webhook URL must start with https:// or http://'
-  if (url.username !== '' || url.password !== '')
-    return 'the webhook URL must not contain a username or password: send credentials in a header instead'
-  if (url.hash !== '') return 'the webhook URL must not contain a #fragment'
+  const login = loginOf(url)
   const host = url.hostname.replace(/^\[(.*)\]$/, '$1')
   return {
     // Strip the trailing dot, which names the same host but does not match certificates.
     origin: url.origin.replace(/\.(?=:\d+$|$)/, ''),
-    path: `${url.pathname}${url.search}`,
+    // Unlike `search`, this keeps the `?` of an empty query. A fragment is never sent.
+    path: url.pathname + /^[^?#]*([^#]*)/.exec(url.href)![1],
     host,
+    defaultHeaders: { ...CLIENT_HEADERS, ...(login && { Authorization: `Basic ${login.token}` }) },
     isTls: protocol === 'https:',
     port: url.port === '' ? DEFAULT_PORTS[protocol] : Number(url.port),
   }

@@ -177,10 +177,11 @@ export class DirectHttpSender implements HttpSender {
   #dispatch(
     request: OutboundRequest,
     exchange: HttpExchange,
-    { origin, path }: Destination,
+    { origin, path, defaultHeaders }: Destination,
     pool: OriginPool,
   ): void {
-    const { method, headers, body } = request
+    const { method, body } = request
+    const headers = wireHeaders(defaultHeaders, request.headers)
     pool.lastUsedMs = this.#environment.monotonicMs()
     pool.dispatch({ origin, path, method, headers, body }, exchange)
   }
@@ -210,6 +211,22 @@ export class DirectHttpSender implements HttpSender {
     this.#closing.add(pool)
     void pool.close().then(() => this.#closing.delete(pool))
   }
+}
+
+/** Merges headers into undici's list of names and values. The last of each name wins, and keeps its case. */
+function wireHeaders(...sets: readonly OutboundRequest['headers'][]): string[] {
+  const lowerNames: string[] = []
+  const list: string[] = []
+  for (const headers of sets)
+    for (const name in headers) {
+      const value = headers[name]!
+      const found = lowerNames.indexOf(name.toLowerCase())
+      const index = found < 0 ? lowerNames.push(name.toLowerCase()) - 1 : found
+      list[2 * index] = name
+      // undici writes one byte per character, so this sends UTF-8.
+      list[2 * index + 1] = /[^\t -~]/.test(value) ? Buffer.from(value).toString('latin1') : value
+    }
+  return list
 }
 
 /**

@@ -33,6 +33,31 @@ it.each(['https:host/token', 'https:///host//token', 'https://host\\token', 'htt
   },
 )
 
+it.each([
+  'https://ann:a@b@host',
+  'https:ann:secret@host',
+  ' https:\t/\n\\ann:sec\tret@host',
+  'https://:secret@host',
+  'https://secret@host#@other',
+])('redacts the login of %j, and keeps its origin', (url) => {
+  const redacted = new URL(mapCredentials({ url, topics: [] }, () => 'hidden').url)
+  expect([redacted.username, redacted.password, redacted.origin]).toEqual(['hidden', '', 'https://host'])
+})
+
+it.each(['https://@host', 'https://:@host', 'https://\t:\n@host'])(
+  'finds no credential in %j, which earlier releases stored as it is',
+  (url) => expect(mapCredentials({ url, topics: [] }, () => REDACTED).url).toBe(url),
+)
+
+it.each([
+  ['https://[redacted]@shop.example/v2', { url: 'https://ann:secret@shop.example/v2', topics: [] }],
+  ['https://[redacted]@other.example/', expect.stringContaining('host or port has changed')],
+  ['https://bob:[redacted]@shop.example/', expect.stringContaining('send the whole login')],
+])('keeps only a whole login for the same origin: %s', (url, expected) => {
+  const previous = { url: 'https://ann:secret@shop.example/', topics: [] }
+  expect(restoreRedactedCredentials({ url, topics: [] }, previous, (stored) => stored)).toEqual(expected)
+})
+
 it('keeps redacted values for the same origin', () => {
   expect(keep({})).toEqual(DEFINITION)
   expect(keep({ tls: { certificate: 'certificate' } })).toEqual(DEFINITION)

@@ -1,5 +1,6 @@
 import { tryOrNull } from '../../base/errors.ts'
 import type { HttpSender, OutboundResponse } from '../../base/http-sender.ts'
+import { loginOf } from '../../base/url-login.ts'
 import type { WebhookDefinition } from './definition.ts'
 
 /**
@@ -11,6 +12,7 @@ export const REDACTED = '[redacted]'
 const PUBLIC_HEADER = /^(?:accept|content-type|origin|user-agent)$/i
 const TLS_KEY = 'tls.key'
 const URL_PATH = 'URL path'
+const URL_LOGIN = 'URL login'
 /**
  * Credentials shorter than this are not redacted from a receiver's response, because they also occur in
  * ordinary text.
@@ -20,8 +22,8 @@ const ECHO_LENGTH_MIN = 6
 const PATH_TOKEN = /[^/]{12,}/g
 
 /**
- * Applies `map` to each credential in a definition: header values, the URL's path and query values, and the TLS
- * key. Encryption and redaction both use this function, so a new field with a credential needs to be added only
+ * Applies `map` to each credential in a definition: header values, the URL's login, path and query values, and the
+ * TLS key. Encryption and redaction both use this function, so a new field with a credential needs to be added only
  * here. `field` is a stable name for the value, and is part of its encryption context. Returns the same object if
  * no value changes.
  */
@@ -42,11 +44,20 @@ export function mapCredentials(
   ]
   const result = {
     ...definition,
-    url: mapQuery(mapPath(url, mapped), mapped),
+    url: mapQuery(mapPath(mapLogin(url, mapped), mapped), mapped),
     ...(headers && { headers: Object.fromEntries(Object.entries(headers).map(mapHeader)) }),
     ...(tls?.key !== undefined && { tls: { ...tls, key: mapped(tls.key, TLS_KEY) } }),
   }
   return isChanged ? result : definition
+}
+
+/**
+ * Applies `map` to a URL's `user:password` as one value, because the user can be a token too. It finds the same text
+ * as the WHATWG URL parser, which ignores tabs and line breaks.
+ */
+export function mapLogin(url: string, map: (value: string, field: string) => string): string {
+  const [, scheme, login = '', rest] = /^([^:]*:[/\\\t\n\r]*)(?![\t\n\r])([^/\\?#]*)(@.*)$/s.exec(url) ?? []
+  return /^:?[\t\n\r]*$/.test(login) ? url : scheme + map(login, URL_LOGIN) + rest
 }
 
 /**
@@ -130,8 +141,8 @@ export function restoreRedactedCredentials(
   let error: string | null = null
   const restored = mapCredentials(input, (value, field) => {
     if (!isRedacted(value)) {
-      if (field === URL_PATH && value.includes(REDACTED))
-        error ??= "cannot keep a part of the webhook's URL path: send the whole path"
+      if ((field === URL_PATH || field === URL_LOGIN) && value.includes(REDACTED))
+        error ??= `cannot keep a part of the webhook's ${field}: send the whole ${field.replace('URL ', '')}`
       return value
     }
     const ciphertext = stored.get(field)
@@ -199,8 +210,9 @@ function echoesOf(definition: WebhookDefinition): readonly string[] {
     if (field === TLS_KEY) continue
     const decoded = field.startsWith('URL') ? new URLSearchParams(`v=${value}`).get('v')! : value
     // The last word is the token of a value such as `Bearer TOKEN`.
-    const tokens =
+    const tokens: string[] =
       field === URL_PATH ? (value.match(PATH_TOKEN) ?? []) : [value.slice(value.lastIndexOf(' ') + 1)]
+    if (field === URL_LOGIN) tokens.push(...Object.values(loginOf(new URL(definition.url))!))
     for (const text of [value, decoded, ...tokens]) {
       const inJson = JSON.stringify(text).slice(1, -1)
       echoes.add(text).add(inJson).add(inJson.replaceAll('/', '\\/'))

@@ -96,7 +96,7 @@ const TLS = exactObject('WebhookTls', {
  */
 export const WEBHOOK_FIELDS = {
   url: string(
-    'The URL of the webhook receiver. Each record is sent to it in a POST request. The path and query values are returned as `[redacted]`. In an update, that placeholder keeps the stored value if the origin and `tls.ca` are unchanged.',
+    'The URL of the webhook receiver. Each record is sent to it in a POST request. A user and password in it are sent as basic authentication, unless `headers` has `Authorization`. They, the path and the query values are returned as `[redacted]`. In an update, that placeholder keeps the stored value if the origin and `tls.ca` are unchanged.',
     { minLength: 1, maxLength: 2_000 },
   ),
   topics: arrayOf(

@@ -1,7 +1,7 @@
 import { createPrivateKey, generateKeyPairSync, type KeyObject } from 'node:crypto'
 import { expect, it } from 'vitest'
 import { SENDER_CERTIFICATE, SENDER_KEY } from '../../../test/support/data/certificates.ts'
-import { validateWebhook } from './validate-webhook.ts'
+import { levelError, validateWebhook } from './validate-webhook.ts'
 
 const pemOf = (key: KeyObject, type: 'pkcs1' | 'pkcs8' | 'sec1' = 'pkcs8') =>
   String(key.export({ type, format: 'pem' }))
@@ -45,4 +45,15 @@ it('rejects TLS keys that can be slow to parse or use', () => {
     pemOf(rsaKey(16_384)),
   ])
     expect(validateKey(key)).toContain('an RSA key of up to 4096 bits')
+})
+
+it.each([
+  { url: 'https://ann@shop.example/' },
+  { url: 'https://shop.example/#top' },
+  { headers: { a: 'ü' } },
+])('accepts %j only when no broker has the previous release', (settings) => {
+  const plain = { url: 'https://shop.example/', topics: ['orders'], headers: { a: 'b' } }
+  expect(levelError(plain, 1)).toBeNull()
+  expect(levelError({ ...plain, ...settings }, 1)).toContain('cluster features --upgrade')
+  expect(levelError({ ...plain, ...settings }, 2)).toBeNull()
 })

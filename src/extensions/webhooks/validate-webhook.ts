@@ -3,6 +3,7 @@ import { tryOrNull } from '../../base/errors.ts'
 import type { TlsIdentity } from '../../base/http-sender.ts'
 import { LIMIT_FIELDS, validateFields, validateLimitDefinition } from '../../base/rate/limit-definition.ts'
 import { ambiguousZoneError } from '../../base/time-zone.ts'
+import { loginOf } from '../../base/url-login.ts'
 import { validateTopicName } from '../../model/formats/topic-name.ts'
 import { webhookDeadLetterTopic } from './dead-letter-topic.ts'
 import { ORDERINGS, PARKED_POLICIES, type WebhookDefinition } from './definition.ts'
@@ -31,6 +32,8 @@ export type WebhookInput = WebhookDefinition & {
 const DEFINITION_BYTES_MAX = 100_000
 /** The maximum number of query parameters in a webhook URL. Each value is encrypted separately. */
 const URL_PARAMETERS_MAX = 50
+/** The feature level from which all brokers can send what `levelError` checks. */
+const URL_LOGIN_LEVEL = 2
 const INTERNAL_TOPIC_PREFIX = '__'
 /** Matches a PEM private key after `-----BEGIN `, if it is no larger than a 4,096-bit RSA key. */
 const PRIVATE_KEY_BLOCK = /^(?:RSA |EC )?PRIVATE KEY-----([\w+/=\s]{1,3400})-----END /
@@ -75,6 +78,15 @@ export function validateWebhook(
     validateWebhookTls(definition.tls) ??
     validateHandshake(definition)
   )
+}
+
+/** Returns an error message if a broker of the previous release could not deliver a webhook, whose URL is valid. */
+export function levelError({ url, headers = {} }: WebhookDefinition, level: number): string | null {
+  if (level >= URL_LOGIN_LEVEL) return null
+  const parsed = new URL(url)
+  return loginOf(parsed) !== null || parsed.hash !== '' || /\P{ASCII}/u.test(Object.values(headers).join())
+    ? 'a webhook can have a user, password or #fragment in its URL, or a header that is not ASCII, only after the upgrade is finalized: run `millrace cluster features --upgrade`'
+    : null
 }
 
 function validateTopics(definition: WebhookDefinition): string | null {

@@ -1,10 +1,13 @@
 import { createServer, type IncomingHttpHeaders, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { chunksOf } from '../../../src/base/collections.ts'
 
 interface ReceivedRequest {
   readonly method: string
   readonly path: string
   readonly headers: IncomingHttpHeaders
+  /** The headers as they were sent, such as `X-Key: value`, decoded as UTF-8. */
+  readonly headerLines: readonly string[]
   readonly body: string
 }
 
@@ -27,8 +30,17 @@ export class WebhookReceiver {
       const chunks: Buffer[] = []
       request.on('data', (chunk: Buffer) => chunks.push(chunk))
       request.on('end', async () => {
-        const { method, url, headers } = request
-        const received = { method: method!, path: url!, headers, body: Buffer.concat(chunks).toString() }
+        const { method, url, headers, rawHeaders } = request
+        const headerLines = [...chunksOf(rawHeaders, 2)].map((pair) =>
+          Buffer.from(pair.join(': '), 'latin1').toString(),
+        )
+        const received = {
+          method: method!,
+          path: url!,
+          headers,
+          headerLines,
+          body: Buffer.concat(chunks).toString(),
+        }
         this.received.push(received)
         const { status = 200, headers: responseHeaders = {}, body = '' } = await this.respond(received)
         response.writeHead(status, responseHeaders).end(body)

@@ -198,7 +198,7 @@ export type PortalLink = {
 export type Webhook = {
   /** The webhook name: up to 200 letters, digits, dots, hyphens and underscores. */
   "id": string
-  /** The URL of the webhook receiver. Each record is sent to it in a POST request. The path and query values are returned as `[redacted]`. In an update, that placeholder keeps the stored value if the origin and `tls.ca` are unchanged. */
+  /** The URL of the webhook receiver. Each record is sent to it in a POST request. A user and password in it are sent as basic authentication, unless `headers` has `Authorization`. They, the path and the query values are returned as `[redacted]`. In an update, that placeholder keeps the stored value if the origin and `tls.ca` are unchanged. */
   "url": string
   /** The topics that the webhook delivers records from. If a topic does not exist yet, delivery starts when it is created. */
   "topics": (string)[]
@@ -607,7 +607,7 @@ export type ScheduleChanges = {
 export type WebhookChanges = {
   /** Ignored. The webhook name comes from the URL path. */
   "id"?: string
-  /** The URL of the webhook receiver. Each record is sent to it in a POST request. The path and query values are returned as `[redacted]`. In an update, that placeholder keeps the stored value if the origin and `tls.ca` are unchanged. */
+  /** The URL of the webhook receiver. Each record is sent to it in a POST request. A user and password in it are sent as basic authentication, unless `headers` has `Authorization`. They, the path and the query values are returned as `[redacted]`. In an update, that placeholder keeps the stored value if the origin and `tls.ca` are unchanged. */
   "url"?: string
   /** The topics that the webhook delivers records from. If a topic does not exist yet, delivery starts when it is created. */
   "topics"?: (string)[]
@@ -1073,7 +1073,7 @@ export type NewSchedule = {
 export type NewWebhook = {
   /** Ignored. The webhook name comes from the URL path. */
   "id"?: string
-  /** The URL of the webhook receiver. Each record is sent to it in a POST request. The path and query values are returned as `[redacted]`. In an update, that placeholder keeps the stored value if the origin and `tls.ca` are unchanged. */
+  /** The URL of the webhook receiver. Each record is sent to it in a POST request. A user and password in it are sent as basic authentication, unless `headers` has `Authorization`. They, the path and the query values are returned as `[redacted]`. In an update, that placeholder keeps the stored value if the origin and `tls.ca` are unchanged. */
   "url": string
   /** The topics that the webhook delivers records from. If a topic does not exist yet, delivery starts when it is created. */
   "topics": (string)[]

@@ -48,13 +48,13 @@ export const BASIC_FIELDS: FieldRows = [
   ],
 ]
 
-/** Returns the URL field of a webhook whose path or query the API does not return. */
+/** Returns the URL field of a webhook whose password, path or query the API does not return. */
 export function secretUrlField(url: string): Field {
   return {
     path: 'url',
     label: 'URL',
     placeholder: `Unchanged: ${new URL(url).origin}/…`,
-    hint: 'The path and query are hidden, because they can hold a token. To change them, enter the whole URL.',
+    hint: 'The password, path and query are hidden, because they can be secret. To change them, enter the whole URL.',
   }
 }
 

@@ -16,7 +16,7 @@ import { toStoredScope } from '../filter/tenant-scope.ts'
 import { formatSigningSecret, validateSigningSecret } from '../message/signing-secret.ts'
 import { putWebhookPermission, webhookOwnerPermissions } from '../permissions.ts'
 import type { Webhook, WebhookChange } from '../state/commands.ts'
-import { definitionFromInput, validateWebhook, type WebhookInput } from '../validate-webhook.ts'
+import { definitionFromInput, levelError, validateWebhook, type WebhookInput } from '../validate-webhook.ts'
 import type { WebhookCipher } from '../webhook-cipher.ts'
 import { performCloudEventsHandshake } from './cloudevents-handshake.ts'
 import { badRequest, expectReply, notReady, WebhookError } from './problems.ts'
@@ -78,7 +78,9 @@ export async function saveWebhook(
   const checked = resolveInput(stored, previous, cipher)
   const { secret } = checked
   let { definition } = checked
-  const error = await sender.validateUrl(definition.url, definition.tenant !== undefined)
+  const error =
+    (await sender.validateUrl(definition.url, definition.tenant !== undefined)) ??
+    levelError(definition, webhooks.port.featureLevel)
   if (error !== null) throw badRequest(error)
   // A credential is never compared here. A request that fails later could test guesses without changing anything.
   if (

@@ -53,6 +53,30 @@ it('keeps secrets out of files and later responses, even if the receiver echoes 
   expect([TOKEN, QUERY, secret!, rotated].filter((value) => everything.includes(value))).toEqual([])
 })
 
+it('keeps the password of a URL out of files and responses, even if the receiver echoes it', async () => {
+  fixture.receiver.respond = ({ headers: { authorization } }) => ({
+    status: 401,
+    body: `${authorization} ${atob(authorization!.slice('Basic '.length))}`,
+  })
+  const url = fixture.receiver.url.replace('//', '//ann:open%2Bsesame+1@')
+  const created = await fixture.request('PUT', '/shop', {
+    url,
+    topics: ['orders'],
+    retry: { schedule_ms: [] },
+  })
+  await fixture.produce('orders', 'rejected')
+  const [attempt] = await fixture.attempts('shop', 1)
+  expect(attempt).toMatchObject({ state: 'dead', response: 'Basic [redacted] ann:[redacted]' })
+  const responses = [
+    await fixture.request('GET', ''),
+    await fixture.request('GET', `/shop/attempts/${attempt!.id}`),
+    await fixture.request('POST', '/shop/test', {}),
+  ]
+  await fixture.broker.stop()
+  const everything = JSON.stringify([created, responses]) + (await allBytesOf('/data'))
+  expect(['sesame', btoa('ann:open+sesame+1')].filter((value) => everything.includes(value))).toEqual([])
+})
+
 it('accepts a redacted GET response as a PUT body, unless the origin or ID changes', async () => {
   const created = await fixture.request('PUT', '/shop', definition())
   const { body } = await fixture.request('GET', '/shop')

@@ -219,8 +219,7 @@ describe('a webhook request', () => {
     const headers = { Authorization: 'Bearer x', 'Content-Type': 'application/vnd.api+json' }
     expect(buildRequest({ mode: 'raw', headers }, record('{}')).headers).toEqual({
       'user-agent': 'Millrace',
-      'content-type': 'application/vnd.api+json',
-      authorization: 'Bearer x',
+      ...headers,
     })
   })
 })
@@ -368,8 +367,13 @@ describe('message settings', () => {
     [{ headers: { 'Webhook-Id': 'x' } }, 'is reserved'],
     [{ headers: { host: 'x' } }, 'is reserved'],
     [{ headers: { 'x y': 'x' } }, 'invalid HTTP header name'],
-    [{ headers: { a: 'x\r\nb: y' } }, 'printable ASCII'],
-    [{ headers: { a: '' } }, 'printable ASCII'],
+    [{ headers: { a: 'x\r\nb: y' } }, 'no control characters'],
+    [{ headers: { a: 'Bearer ' } }, 'trailing whitespace'],
+    [{ headers: { ['__proto__']: 'x' } }, 'invalid HTTP header name'],
+    [{ mode: 'github', headers: { 'X-GitHub-Event': 'x' } }, 'is reserved'],
+    [{ mode: 'stripe', headers: { 'Stripe-Signature': 'x' } }, 'is reserved'],
+    [{ mode: 'cloudevents_binary', headers: { 'Ce-Id': 'x' } }, 'is reserved'],
+    [{ headers: { a: 'ü'.repeat(5_000) } }, '8192 bytes'],
     [{ headers: { a: 'x', A: 'y' } }, 'more than once'],
     [{ headers: { a: 'x'.repeat(9_000) } }, '8192 bytes'],
     [

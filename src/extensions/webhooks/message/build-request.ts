@@ -19,7 +19,7 @@ import type { WebhookContent, WebhookMessage } from './webhook-message.ts'
 /** The total size of the record headers that a request can contain. Encoding makes them up to 9 times as large. */
 const RECORD_HEADER_BYTES_MAX = 64 * 1024
 
-/** The body of a request and all its headers, whose names are lower case. */
+/** The body of a request and its headers. Only the names of custom headers can have upper case. */
 interface WebhookRequest {
   readonly headers: Record<string, string>
   readonly body: Buffer
@@ -58,8 +58,9 @@ export function buildWebhookRequest(
   const { mode = 'standard' } = settings
   const { headers: contentHeaders, body } = contentOf(settings, withBoundedHeaders(message))
   const headers: Record<string, string> = { 'user-agent': 'Millrace', ...contentHeaders }
-  if (settings.headers !== undefined)
-    for (const name of Object.keys(settings.headers)) headers[name.toLowerCase()] = settings.headers[name]!
+  // A custom header keeps its case, because some receivers compare names exactly.
+  for (const name in settings.headers) delete headers[name.toLowerCase()]
+  Object.assign(headers, settings.headers)
   forwardTraceContext(message, headers)
   if (mode === 'raw') return { headers, body }
   const { id } = message

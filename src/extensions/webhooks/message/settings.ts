@@ -37,18 +37,24 @@ export interface MessageSettings {
 
 const CUSTOM_HEADERS_MAX = 50
 const CUSTOM_HEADER_BYTES_MAX = 8_192
-const HEADER_NAME = /^[a-z][a-z0-9_.-]{0,99}$/i
-const HEADER_VALUE = /^[\x21-\x7e](?:[\t\x20-\x7e]*[\x21-\x7e])?$/
+/** Matches a token (RFC 9110, 5.6.2), except the one that an object cannot have as a key. */
+const HEADER_NAME = /^(?!__proto__$)[\w!#$%&'*+.^`|~-]{1,100}$/
+const HEADER_VALUE = /^(?!\s)[\t\x20-\x7e\xa0-\ud7ff\ue000-\u{10ffff}]*(?<!\s)$/u
 
-/**
- * Matches headers that users cannot set, because they control the HTTP transport or the broker sets them in
- * some mode.
- */
+/** Matches headers that users cannot set, because they control the HTTP transport or describe the message. */
 const RESERVED_HEADER =
-  /^(?:host|content-length|content-encoding|transfer-encoding|connection|keep-alive|upgrade|expect|te|trailer|proxy-.*|webhook-.*|svix-(?:id|timestamp|signature)|ce-.*|x-hub-signature.*|x-github-.*|stripe-signature)$/i
+  /^(?:host|content-length|content-encoding|transfer-encoding|connection|keep-alive|upgrade|expect|te|trailer|proxy-.*|(?:webhook|svix)-(?:id|timestamp|signature)|webhook-(?:key|event-type|encoding|tombstone|request-origin|request-rate))$/
+/** Matches the further headers that belong to the format of a mode. */
+const MODE_HEADER: Partial<Record<WebhookMode, RegExp>> = {
+  github: /^x-(?:hub-signature|github-)/,
+  stripe: /^stripe-signature$/,
+  cloudevents_binary: /^ce-/,
+  cloudevents_structured: /^ce-/,
+}
 
 /** Returns an error message if a webhook's body format or custom headers are invalid, and otherwise null. */
-export function validateMessageSettings({ mode, body, headers = {} }: MessageSettings): string | null {
+export function validateMessageSettings(settings: MessageSettings): string | null {
+  const { mode = 'standard', body, headers = {} } = settings
   const isCloudEvent = mode === 'cloudevents_binary' || mode === 'cloudevents_structured'
   if (isCloudEvent && body === 'envelope')
     return `in a webhook, the envelope body cannot be used with mode ${mode}, because a CloudEvent has its own envelope`
@@ -61,15 +67,16 @@ export function validateMessageSettings({ mode, body, headers = {} }: MessageSet
     const value = headers[name]!
     const lower = name.toLowerCase()
     if (!HEADER_NAME.test(name)) return `invalid HTTP header name '${name}'`
-    if (RESERVED_HEADER.test(name)) return `header ${name} is reserved and cannot be a custom webhook header`
+    if (RESERVED_HEADER.test(lower) || MODE_HEADER[mode]?.test(lower))
+      return `header ${name} is reserved and cannot be a custom webhook header`
     if (isCloudEvent && lower === 'content-type')
       return `webhook header ${name} cannot be overridden in mode ${mode}, because it identifies the CloudEvents format`
     if (seen.has(lower))
       return `webhook header ${name} is set more than once (header names are case-insensitive)`
     if (!HEADER_VALUE.test(value))
-      return `the value of webhook header ${name} must be printable ASCII with no leading or trailing whitespace`
+      return `the value of webhook header ${name} must have no control characters, and no leading or trailing whitespace`
     seen.add(lower)
-    byteCount += name.length + value.length
+    byteCount += name.length + Buffer.byteLength(value)
   }
   if (byteCount > CUSTOM_HEADER_BYTES_MAX)
     return `custom webhook headers must not exceed ${CUSTOM_HEADER_BYTES_MAX} bytes in total`

@@ -5,7 +5,7 @@ import { type HttpRequest, type HttpRoute, jsonResponse } from '../../../endpoin
 import { boolean, exactObject, type JsonOf } from '../../../endpoint/json-schemas.ts'
 import { formatEtag, matchesEtag } from '../../../endpoint/version-condition.ts'
 import type { PortalApi } from '../../../state-machine/service/define-service.ts'
-import { mapCredentials, REDACTED, webhookOrigin } from '../credentials.ts'
+import { mapCredentials, mapLogin, REDACTED, webhookOrigin } from '../credentials.ts'
 import { TENANT_WEBHOOKS_MAX, WEBHOOK_FIELDS, type WebhookDefinition } from '../definition.ts'
 import type { AttemptLogEntry } from '../http/attempt-log.ts'
 import { getAttempt, listAttempts, rebuildRequest, requireOwnerAccess } from '../http/delivery-operations.ts'
@@ -296,7 +296,7 @@ function endpointJson(
   return {
     id,
     version: formatEtag(webhook.version),
-    url: definition.url,
+    url: mapLogin(definition.url, () => REDACTED),
     has_credentials: hasCredentials(definition),
     description: definition.description ?? '',
     event_types: definition.event_types ?? [],

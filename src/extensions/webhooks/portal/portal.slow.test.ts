@@ -171,6 +171,21 @@ describe('a tenant', () => {
     expect([await sent(fixture.receiver), await sent(other)]).toEqual(['private', undefined])
   })
 
+  it('can set and keep the password of a URL, but not read it', async () => {
+    const kim = await openPortal('kim')
+    const withLogin = (login: string) => `${fixture.receiver.url.replace('//', `//${login}@`)}/login`
+    const created = await kim.call('POST api/endpoints', { url: withLogin('kim:first') })
+    expect(created.body).toMatchObject({ url: withLogin('[redacted]') })
+    for (const login of ['[redacted]', 'kim:second']) {
+      await kim.call(`PUT api/endpoints/${created.body.id}`, { url: withLogin(login), description: 'edited' })
+      await kim.call(`POST api/endpoints/${created.body.id}/test`)
+    }
+    expect(await fixture.receiver.waitForRequests('/login', 2)).toMatchObject([
+      { headers: { authorization: `Basic ${btoa('kim:first')}` } },
+      { headers: { authorization: `Basic ${btoa('kim:second')}` } },
+    ])
+  })
+
   it('has limits on its endpoints and its changes per minute', async () => {
     const ida = await openPortal('ida')
     const add = () => ida.call('POST api/endpoints', { url: fixture.receiver.url })
