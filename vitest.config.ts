@@ -65,9 +65,18 @@ class LongestFirst extends BaseSequencer {
 }
 
 function project(name: string, test: TestProjectInlineConfiguration['test']): TestProjectInlineConfiguration {
+  const setupFiles = ['test/support/runtime/recent-time-zone-data.ts', test?.setupFiles ?? []].flat()
   return {
     plugins: isPrecompiled ? [COMPILED_SOURCES] : [],
-    test: { name, testTimeout: 240_000, hookTimeout: 300_000, maxConcurrency: 12, tags: TAGS, ...test },
+    test: {
+      name,
+      testTimeout: 240_000,
+      hookTimeout: 300_000,
+      maxConcurrency: 12,
+      tags: TAGS,
+      ...test,
+      setupFiles,
+    },
   }
 }
 

@@ -52,6 +52,7 @@ value of a setting make no difference. Text in another encoding, such as UTF-16 
 | \`MILLRACE_URL\` | The SDKs' variable. Default for \`--http\` after \`MILLRACE_HTTP\` and the command config's \`http.url\`, and before port 9644 on the bootstrap hosts. To protect your credentials, a command ignores it with a warning if it has a host that a given bootstrap list lacks, or has \`http://\` while the command config requires TLS. Commands that use the Kafka protocol or a backup repository always ignore it. |
 | \`MILLRACE_USERNAME\`, \`MILLRACE_PASSWORD\`, \`MILLRACE_API_KEY\`, \`MILLRACE_CA_BASE64\` | The credentials and the CA that \`--preset\` prints. With \`MILLRACE_URL\` as \`http.url\`, they replace a command config if you pass none. They are ignored if an HTTP address is not in \`MILLRACE_URL\`, or a bootstrap list has none of its hosts. |
 | \`MILLRACE_COMMAND_CONFIG\` | Default for \`--command-config\`. |
+| \`MILLRACE_TIME_ZONE_DATA_DIR\` | Newer [time zone data](../guides/cron-syntax.md#update-the-time-zone-data) for commands such as \`schedule preview\`. A broker uses \`time.zone.data.dir\` instead. |
 | \`NO_COLOR\` | Disables colored output. |
 | \`UV_THREADPOOL_SIZE\` | Number of threads for the broker's file I/O. Default: 16. If you preload a module with \`--import\`, Node.js starts 4 threads first, so set it yourself. |
 

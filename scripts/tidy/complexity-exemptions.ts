@@ -47,7 +47,6 @@ const EXEMPTIONS: readonly string[] = [
   'src/extensions/keyspace/store/key-store.slow.test.ts',
   'src/extensions/rate-limiter/checks/evaluate-check.ts',
   'src/extensions/rate-limiter/state/leader-limit-state.test.ts',
-  'src/extensions/scheduler/cron/next-run.ts',
   'src/extensions/webhooks/worker/circuit-breaker.slow.test.ts',
   'src/protocol/compression-lz4.ts',
   'src/protocol/records-validation.ts',

@@ -546,6 +546,8 @@ export const EDGES: readonly Edge[] = [
   },
   { files: ['src/base/require-in-slices.ts'], modules: ['node:module'] },
   { files: ['src/egress/load-origin-pool.ts', 'src/egress/dns-thread.ts'], modules: ['node:worker_threads'] },
+  { files: ['src/base/time-zone-data.ts'], modules: ['node:module'], isPure: true },
+  { files: ['src/base/time-zone-directory.ts'], modules: ['node:fs'] },
   { files: ['src/base/ip-network.ts'], modules: ['node:module', 'node:net'], isPure: true },
   {
     files: [

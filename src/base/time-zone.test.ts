@@ -1,3 +1,4 @@
+import moment from 'moment-timezone'
 import { describe, expect, it } from 'vitest'
 import fc from '../../test/support/data/seeded-fast-check.ts'
 import { isTimeZone, TimeZone } from './time-zone.ts'
@@ -15,6 +16,15 @@ describe('TimeZone', () => {
     ['Pacific/Apia', '2011-12-30T10:00:00Z', '2011-12-31T00:00:00Z'],
     // Daylight saving time lasted only seven days.
     ['America/Boa_Vista', '2000-10-12T12:00:00Z', '2000-10-12T09:00:00Z'],
+    // British Columbia stays at UTC-7 since 2026.
+    ['America/Vancouver', '2027-01-10T16:00:00Z', '2027-01-10T09:00:00Z'],
+    ['europe/BERLIN', '2199-07-01T12:00:00Z', '2199-07-01T14:00:00Z'],
+    ['bst', '2026-07-01T12:00:00Z', '2026-07-01T18:00:00Z'],
+    ['AGT', '2026-07-01T12:00:00Z', '2026-07-01T09:00:00Z'],
+    ['US/Pacific-New', '2026-07-01T12:00:00Z', '2026-07-01T05:00:00Z'],
+    ['SystemV/YST9', '2027-07-01T12:00:00Z', '2027-07-01T03:00:00Z'],
+    ['SystemV/EST5EDT', '2027-04-25T06:59:59Z', '2027-04-25T01:59:59Z'],
+    ['SystemV/EST5EDT', '2027-04-25T07:00:00Z', '2027-04-25T03:00:00Z'],
     ['UTC', '2026-07-01T12:00:00Z', '2026-07-01T12:00:00Z'],
   ])('in %s, converts %s to the local time %s', (zone, at, wall) => {
     expect(new TimeZone(zone).toLocal(secondsOf(at))).toBe(secondsOf(wall))
@@ -38,16 +48,15 @@ describe('TimeZone', () => {
     expect(new TimeZone('Europe/Berlin').toEarliestUtc(secondsOf(wall))).toBe(secondsOf(at))
   })
 
-  it('agrees with Intl for random zones and times', () => {
+  it("agrees with the package's own lookup for random zones and times", () => {
     const zones = new Map<string, TimeZone>()
-    const names = Intl.supportedValuesOf('timeZone').filter((_, index) => index % 7 === 0)
+    const names = moment.tz.names().filter((_, index) => index % 7 === 0)
     const atS = fc.integer({ min: 0, max: secondsOf('2100-01-01T00:00:00Z') })
     fc.assert(
       fc.property(fc.constantFrom(...names), atS, (name, at) => {
         const zone = zones.get(name) ?? new TimeZone(name)
         zones.set(name, zone)
-        const localTime = new Date(at * 1_000).toLocaleString('sv-SE', { timeZone: name })
-        expect(zone.toLocal(at)).toBe(secondsOf(`${localTime.replace(' ', 'T')}Z`))
+        expect(zone.toLocal(at)).toBe(at - Math.round(moment.tz.zone(name)!.utcOffset(at * 1_000) * 60))
       }),
       { numRuns: 300 },
     )

@@ -1,10 +1,10 @@
-import { getOrCreate } from './collections.ts'
-import { tryOrNull } from './errors.ts'
+import { findTransitions, shippedTimeZones } from './time-zone-data.ts'
+import type { Transitions } from './tzif.ts'
 
 /** A period in which a time zone's UTC offset is constant. Times are in epoch seconds. */
 interface OffsetPeriod {
   readonly startS: number
-  /** The exclusive end of the period. */
+  /** The exclusive end of the period. Infinite for the last one. */
   readonly endS: number
   /** The UTC offset: the seconds added to UTC to get local time. */
   readonly offsetS: number
@@ -20,59 +20,43 @@ interface OffsetPeriod {
   readonly repeatsUntilLocalS: number
 }
 
-const DAY_S = 86_400
-/**
- * The interval at which the UTC offset is sampled. The shortest daylight saving period lasted seven days (Boa
- * Vista, 2000).
- */
-const PROBE_INTERVAL_S = 3 * DAY_S
-/** Offset transitions are computed and cached in chunks of this duration, about one year. */
-const CHUNK_S = 122 * PROBE_INTERVAL_S
-const CACHED_CHUNKS_MAX = 256
-const CACHED_OFFSETS_MAX = 1_024
 /** An upper bound for any UTC offset and for any backward clock change. */
 const OFFSET_S_MAX = 15 * 3_600
-/** The range in which offsets are looked up, in epoch seconds: from 1900 to nearly the largest `Date`. */
-const SUPPORTED_RANGE_S = [-2_208_988_800, 8_600_000_000_000] as const
+const UTC: Transitions = { timesS: [], offsetsS: [0] }
 
 /**
  * Converts between UTC and local time in an IANA time zone. A local time is represented as the epoch second
- * at which UTC has the same date and time. Reuse instances: each takes about 0.3 ms to create, and caches
- * offset transitions.
+ * at which UTC has the same date and time.
  */
 export class TimeZone {
   readonly name: string
-  /** The formatter used to look up the time zone's UTC offset. Null for UTC, which needs no lookup. */
-  readonly #format: Intl.DateTimeFormat | null
-  readonly #chunks = new Map<number, readonly OffsetPeriod[]>()
-  readonly #offsets = new Map<number, number>()
-  #lastPeriod: OffsetPeriod
+  readonly #transitions: Transitions
 
   /**
-   * Creates a converter for the IANA time zone `name`.
+   * Creates a converter for the IANA time zone `name`. UTC loads no time zone data.
    * @throws RangeError if the time zone does not exist. Check with `isTimeZone` first.
    */
   constructor(name: string) {
+    const transitions = name === 'UTC' ? UTC : findTransitions(name)
+    if (transitions === null) throw new RangeError(`unknown time zone ${name}`)
     this.name = name
-    this.#format = name === 'UTC' ? null : formatterOf(name)
-    this.#lastPeriod = { startS: 0, endS: 0, offsetS: 0, offsetBeforeS: 0, repeatsUntilLocalS: 0 }
+    this.#transitions = transitions
   }
 
-  /**
-   * Returns the period of constant UTC offset that contains the epoch second `atS`. A long period is split
-   * into several with the same offset.
-   */
+  /** Returns the period of constant UTC offset that contains the epoch second `atS`. The next may have the same offset. */
   periodAt(atS: number): OffsetPeriod {
-    if (atS >= this.#lastPeriod.startS && atS < this.#lastPeriod.endS) return this.#lastPeriod
-    const chunk = Math.floor(atS / CHUNK_S)
-    let periods = this.#chunks.get(chunk)
-    if (periods === undefined) {
-      if (this.#chunks.size >= CACHED_CHUNKS_MAX) this.#chunks.clear()
-      periods = this.#computePeriods(chunk * CHUNK_S)
-      this.#chunks.set(chunk, periods)
+    const { timesS, offsetsS } = this.#transitions
+    let index = 0
+    for (let end = timesS.length; index < end; ) {
+      const middle = (index + end) >>> 1
+      if (timesS[middle]! <= atS) index = middle + 1
+      else end = middle
     }
-    this.#lastPeriod = periods.find(({ endS }) => atS < endS)!
-    return this.#lastPeriod
+    const startS = timesS[index - 1] ?? Number.NEGATIVE_INFINITY
+    const endS = timesS[index] ?? Number.POSITIVE_INFINITY
+    const offsetS = offsetsS[index]!
+    const offsetBeforeS = offsetsS[index - 1] ?? offsetS
+    return { startS, endS, offsetS, offsetBeforeS, repeatsUntilLocalS: startS + offsetBeforeS }
   }
 
   /** Converts an epoch second to local time. */
@@ -89,93 +73,28 @@ export class TimeZone {
     while (period.endS + period.offsetS <= localS) period = this.periodAt(period.endS)
     return Math.max(period.startS, localS - period.offsetS)
   }
-
-  /**
-   * Checks whether `localS` is skipped by a recurrence of the clock change that starts `period`: the same
-   * offsets at the same time of day. Returns the local end of that gap, or null. Takes two offset lookups,
-   * while `periodAt` takes about 160 for each new year.
-   */
-  recurringGapEnd(period: OffsetPeriod, localS: number): number | null {
-    const { startS, offsetBeforeS, offsetS } = period
-    if (offsetS <= offsetBeforeS) return null
-    const changeS = startS + Math.floor((localS - offsetBeforeS - startS) / DAY_S) * DAY_S
-    const isSkipped =
-      localS < changeS + offsetS &&
-      this.#cachedOffsetAt(changeS - 1) === offsetBeforeS &&
-      this.#cachedOffsetAt(changeS) === offsetS
-    return isSkipped ? changeS + offsetS : null
-  }
-
-  #cachedOffsetAt(atS: number): number {
-    if (this.#offsets.size >= CACHED_OFFSETS_MAX) this.#offsets.clear()
-    return getOrCreate(this.#offsets, atS, () => this.#offsetAt(atS))
-  }
-
-  /**
-   * Computes the offset periods of one chunk. Starts a few days early, to detect local times that repeat
-   * within the chunk.
-   */
-  #computePeriods(chunkStartS: number): readonly OffsetPeriod[] {
-    const periods: OffsetPeriod[] = []
-    let startS = chunkStartS - PROBE_INTERVAL_S
-    let offsetS = this.#offsetAt(startS)
-    let offsetBeforeS = offsetS
-    let repeatsUntilLocalS = startS + offsetS
-    const endPeriod = (endS: number): void => {
-      if (endS > chunkStartS)
-        periods.push(
-          startS >= chunkStartS
-            ? { startS, endS, offsetS, offsetBeforeS, repeatsUntilLocalS }
-            : { startS: chunkStartS, endS, offsetS, offsetBeforeS: offsetS, repeatsUntilLocalS },
-        )
-      repeatsUntilLocalS = Math.max(repeatsUntilLocalS, endS + offsetS)
-      startS = endS
-      offsetBeforeS = offsetS
-    }
-    for (let nextS = chunkStartS; nextS <= chunkStartS + CHUNK_S; nextS += PROBE_INTERVAL_S) {
-      const nextOffsetS = this.#offsetAt(nextS)
-      if (nextOffsetS === offsetS) continue
-      endPeriod(this.#findTransition(nextS - PROBE_INTERVAL_S, nextS, nextOffsetS))
-      offsetS = nextOffsetS
-    }
-    if (startS < chunkStartS + CHUNK_S) endPeriod(chunkStartS + CHUNK_S)
-    return periods
-  }
-
-  /** Finds by binary search the first second in (`fromS`, `toS`] that has the new UTC offset `offsetS`. */
-  #findTransition(fromS: number, toS: number, offsetS: number): number {
-    let before = fromS
-    let after = toS
-    while (after - before > 1) {
-      const middle = Math.floor((before + after) / 2)
-      if (this.#offsetAt(middle) === offsetS) after = middle
-      else before = middle
-    }
-    return after
-  }
-
-  #offsetAt(unclampedS: number): number {
-    if (this.#format === null) return 0
-    const atS = Math.min(Math.max(unclampedS, SUPPORTED_RANGE_S[0]), SUPPORTED_RANGE_S[1])
-    const [month, day, year, hour, minute, second] = this.#format
-      .format(atS * 1_000)
-      .split(/\D+/)
-      .map(Number)
-    return Date.UTC(year!, month! - 1, day!, hour!, minute!, second!) / 1_000 - atS
-  }
 }
 
-/**
- * Returns whether `name` is an IANA time zone name. Rejects numeric offsets, which some Node.js versions
- * accept.
- */
+/** Formats a Unix time as local time in `zone`, such as `2026-03-29T03:00:00+02:00`. */
+export function formatLocalTime(zone: TimeZone, atMs: number): string {
+  const { offsetS } = zone.periodAt(Math.floor(atMs / 1_000))
+  const minutes = Math.abs(Math.round(offsetS / 60))
+  const twoDigits = (value: number) => String(value).padStart(2, '0')
+  const offset = `${offsetS < 0 ? '-' : '+'}${twoDigits(Math.floor(minutes / 60))}:${twoDigits(minutes % 60)}`
+  return `${new Date(atMs + offsetS * 1_000).toISOString().replace(/(\.000)?Z/, '')}${offset}`
+}
+
+/** Returns whether `name` is an IANA time zone name, in any case. */
 export function isTimeZone(name: string): boolean {
-  if (name === 'UTC') return true
-  if (/^[+-]/.test(name)) return false
-  return tryOrNull(() => formatterOf(name)) !== null
+  return name === 'UTC' || findTransitions(name) !== null
 }
 
-/** The zones that users mean by an abbreviation. ICU picks one of them, or another: AST is Alaska, and BST is Bangladesh. */
+/** Returns the zone of a stored definition, or UTC if only a broker with newer data knows it. */
+export function storedTimeZone(name: string): TimeZone {
+  return new TimeZone(isTimeZone(name) ? name : 'UTC')
+}
+
+/** The zones that users mean by an abbreviation. A stored one means one of them, or another: AST is Alaska, and BST is Bangladesh. */
 const ABBREVIATIONS: Readonly<Record<string, string>> = {
   AST: 'America/Halifax, Asia/Riyadh or America/Anchorage',
   BST: 'Europe/London or Asia/Dhaka',
@@ -196,34 +115,11 @@ export function ambiguousZoneError(name: string | undefined): string | null {
   if (name === undefined || !ABBREVIATION.test(name) || !isTimeZone(name)) return null
   const readings =
     ABBREVIATIONS[name.toUpperCase()] ??
-    `${formatterOf(name).resolvedOptions().timeZone} or another zone with that abbreviation`
+    `${shippedTimeZones().links.get(name.toLowerCase())} or another zone with that abbreviation`
   return `the time zone ${name} is ambiguous: it could mean ${readings}; use the IANA name`
 }
 
-/** Loads ICU's list of locales, which is most of the cost of the first time zone that a process uses. */
-export function loadLocales(): void {
-  Intl.DateTimeFormat.supportedLocalesOf('en-US')
-}
-
-/** Keyed by the valid names in lower case. Creating a formatter is slow, and takes memory outside the heap. */
-const formatters = new Map<string, Intl.DateTimeFormat>()
-
-function formatterOf(timeZone: string): Intl.DateTimeFormat {
-  const key = timeZone.replace(/[A-Z]+/g, (letters) => letters.toLowerCase())
-  return getOrCreate(formatters, key, () => createFormatter(timeZone))
-}
-
-function createFormatter(timeZone: string): Intl.DateTimeFormat {
-  return new Intl.DateTimeFormat('en-US', {
-    timeZone,
-    calendar: 'gregory',
-    numberingSystem: 'latn',
-    hourCycle: 'h23',
-    year: 'numeric',
-    month: 'numeric',
-    day: 'numeric',
-    hour: 'numeric',
-    minute: 'numeric',
-    second: 'numeric',
-  })
+/** Loads the data and its decoder, which is most of the cost of the first time zone that a process uses. */
+export function loadTimeZones(): void {
+  findTransitions('Etc/UTC')
 }

@@ -5,6 +5,7 @@ import { MemoryBroker } from '../../test/support/brokers/memory-broker.ts'
 import { jsonOf, runCli } from '../../test/support/clients/run-cli.ts'
 import { FakeIo } from '../../test/support/fakes/fake-cli-io.ts'
 import { testDirectory } from '../../test/support/runtime/test-directory.ts'
+import { timeZoneDataVersion } from '../base/time-zone-data.ts'
 
 let broker: MemoryBroker
 
@@ -460,7 +461,10 @@ describe('cluster health and logdirs', () => {
     const { exitCode, lines } = await cli('cluster health')
     expect([exitCode, lines]).toEqual([
       0,
-      [expect.stringMatching(/^healthy: brokers 1, topics \d+, partitions \d+$/)],
+      [
+        expect.stringMatching(/^healthy: brokers 1, topics \d+, partitions \d+$/),
+        `time zone data: ${timeZoneDataVersion()} (broker 1)`,
+      ],
     ])
     expect(jsonOf(await cli('cluster health --wait 1m --json'))).toMatchObject([
       { healthy: true, unreachable: [], leaderless: [] },

@@ -39,7 +39,7 @@ test('previews a pattern in its time zone, creates the schedule and its topic, a
   })
   await ui.see(/hour/, ui.dialog.locator('.notice'))
   await ui.fill({ Hour: '17' })
-  await ui.see(/Mon.* 17:00:00 GMT\+5:30/)
+  await ui.see(/Mon.* 17:00:00 UTC\+05:30/)
   await ui.audit('schedule-create')
   await ui.fill({ Pattern: '@every 1s' })
   const command = await ui.submit()

@@ -1,4 +1,4 @@
-import { TimeZone } from '../time-zone.ts'
+import { storedTimeZone } from '../time-zone.ts'
 
 const DAY_S = 86_400
 
@@ -18,13 +18,10 @@ const UTC_DAYS: CalendarDays = {
   startOfDayS: (day) => day * DAY_S,
 }
 
-/**
- * Returns the calendar days of an IANA time zone, or of UTC if `zone` is null. Reuse the result, which is
- * slow to create and has a cache.
- */
+/** Returns the calendar days of an IANA time zone, or of UTC if `zone` is null. */
 export function calendarDays(zone: string | null): CalendarDays {
   if (zone === null) return UTC_DAYS
-  const timeZone = new TimeZone(zone)
+  const timeZone = storedTimeZone(zone)
   return {
     dayAt: (atS) => Math.floor(timeZone.toLocal(atS) / DAY_S),
     startOfDayS: (day) => timeZone.toEarliestUtc(day * DAY_S),

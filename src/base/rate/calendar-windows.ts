@@ -1,9 +1,12 @@
-import { TimeZone } from '../time-zone.ts'
+import { storedTimeZone } from '../time-zone.ts'
 import type { WindowEnd } from './fixed-window-meter.ts'
 
 /** The calendar units that can be a rate limit window. Weeks start on Monday. */
 export const CALENDAR_UNITS = ['day', 'week', 'month', 'year'] as const
 export type CalendarUnit = (typeof CALENDAR_UNITS)[number]
+
+/** The largest change of a zone's offset, between two releases of the data, that keeps a key in its window. */
+export const ZONE_SHIFT_MS_MAX = 3 * 3_600_000
 
 const DAY_S = 86_400
 const DAY_MS = DAY_S * 1_000
@@ -13,7 +16,7 @@ const DAY_MS = DAY_S * 1_000
  * changes, so a day with a daylight saving change has 23 or 25 hours.
  */
 export function calendarWindows(unit: CalendarUnit, timeZone: string): WindowEnd {
-  const zone = new TimeZone(timeZone)
+  const zone = storedTimeZone(timeZone)
   let startMs = 0
   let endMs = 0
   return (nowMs) => {

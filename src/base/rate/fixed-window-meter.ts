@@ -20,22 +20,29 @@ export class FixedWindowMeter implements Meter {
   readonly width = 2
   readonly limit: number
   readonly #windowEnd: WindowEnd
+  readonly #shiftMsMax: number
 
-  constructor(limit: number, windowEnd: WindowEnd) {
+  /** @param shiftMsMax how far other time zone data can move the end of a window. Less than half a window. */
+  constructor(limit: number, windowEnd: WindowEnd, shiftMsMax = 0) {
+    this.#shiftMsMax = shiftMsMax
     this.limit = limit
     this.#windowEnd = windowEnd
   }
 
   /** Returns a meter with the same windows and another limit. */
   withLimit(limit: number): FixedWindowMeter {
-    return new FixedWindowMeter(limit, this.#windowEnd)
+    return new FixedWindowMeter(limit, this.#windowEnd, this.#shiftMsMax)
   }
 
   advance({ cells, at }: MeterRow, nowMs: number): void {
     if (cells[at] === 0) return
-    if (cells[at]! <= nowMs) cells[at + 1] = 0
+    if (cells[at] === this.#windowEnd(nowMs) && cells[at + 1] !== 0) return
+    const shiftMs = this.#shiftMsMax
+    // Other time zone data may have computed the stored end. It stands for the nearest one under the current data.
+    const endMs = shiftMs === 0 ? cells[at]! : this.#windowEnd(cells[at]! - shiftMs - 1)
+    if (endMs <= nowMs) cells[at + 1] = 0
     // If the clock jumped back, the usage counts toward the window that is now current.
-    cells[at] = cells[at + 1] === 0 ? 0 : Math.min(cells[at]!, this.#windowEnd(nowMs))
+    cells[at] = cells[at + 1] === 0 ? 0 : Math.min(endMs, this.#windowEnd(nowMs + shiftMs))
   }
 
   available({ cells, at }: MeterRow): number {
@@ -48,7 +55,7 @@ export class FixedWindowMeter implements Meter {
   }
 
   charge({ cells, at }: MeterRow, cost: number, nowMs: number): void {
-    cells[at] = this.#windowEnd(nowMs)
+    cells[at] = Math.max(cells[at]!, this.#windowEnd(nowMs))
     cells[at + 1] = Math.max(0, cells[at + 1]! + cost)
   }
 

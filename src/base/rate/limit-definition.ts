@@ -1,7 +1,7 @@
 import { jsonText } from '../json-text.ts'
 import { isTimeZone } from '../time-zone.ts'
 import { readDurationMs, UNIT_MS } from '../units.ts'
-import { CALENDAR_UNITS, type CalendarUnit, calendarWindows } from './calendar-windows.ts'
+import { CALENDAR_UNITS, type CalendarUnit, calendarWindows, ZONE_SHIFT_MS_MAX } from './calendar-windows.ts'
 import { CONCURRENCY_LIMIT_MAX, ConcurrencyMeter } from './concurrency-meter.ts'
 import { epochAlignedWindows, FixedWindowMeter } from './fixed-window-meter.ts'
 import type { Meter } from './meter.ts'
@@ -222,6 +222,7 @@ export function createMeter(definition: LimitDefinition, debtMax?: number): Mete
       return new FixedWindowMeter(
         limit,
         windowMs === 0 ? calendarWindows(window as CalendarUnit, zone) : epochAlignedWindows(windowMs),
+        windowMs === 0 && zone !== 'UTC' ? ZONE_SHIFT_MS_MAX : 0,
       )
     case 'sliding_log':
       return new SlidingLogMeter(limit, windowMs)

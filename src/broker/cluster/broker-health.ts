@@ -2,6 +2,7 @@ import { filterInBackground, scanInBackground } from '../../base/background-scan
 import { isSameSet, sumBy } from '../../base/collections.ts'
 import { calendarMs } from '../../base/environment.ts'
 import { anyValue, printablePeerMessage } from '../../base/peer-schemas.ts'
+import { oldTimeZoneDataWarnings, timeZoneDataVersion } from '../../base/time-zone-data.ts'
 import { type BackupStatus, mainBackup } from '../../model/broker/backup-status.ts'
 import type {
   HealthProblem,
@@ -173,6 +174,7 @@ export class BrokerHealth {
       problems,
       brokerWarnings: [
         ...this.#brokerWarnings(),
+        ...oldTimeZoneDataWarnings(calendarMs(environment)),
         ...(await resourceWarnings(environment, this.#dependencies.services.healthWarnings(), isVisible)),
       ],
       clusterWarnings: isController
@@ -183,6 +185,7 @@ export class BrokerHealth {
           ]
         : [],
       backup,
+      timeZoneData: timeZoneDataVersion(),
       failedLoginCount: this.#dependencies.security.logins.recentFailureCount,
     }
     return {

@@ -1,4 +1,4 @@
-import { int, list, long, millraceOnly, splitList } from '../../base/options.ts'
+import { int, list, long, millraceOnly, splitList, string } from '../../base/options.ts'
 import { SERVICE_MANIFESTS } from '../../extensions/services.ts'
 
 const ENTRY_PATTERN = /^(?:User:)?(.+):(100|[1-9]\d?)$/
@@ -103,5 +103,10 @@ export const serviceOptions = millraceOnly({
     '80',
     'Percentage that one counter namespace, delay topic, job queue, webhook, rate limit domain or rate limit may take of the service memory or disk space that is available to it.',
     { min: 1, max: 100, dynamic: true },
+  ),
+  'time.zone.data.dir': string(
+    null,
+    'A directory of TZif files, such as /usr/share/zoneinfo, to use instead of the shipped time zone data unless that is newer. The broker reads it at startup.',
+    { scope: 'broker' },
   ),
 })

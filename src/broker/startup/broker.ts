@@ -2,6 +2,7 @@ import { ErrorBoundary } from '../../base/error-boundary.ts'
 import type { HttpSender } from '../../base/http-sender.ts'
 import { IpNetwork } from '../../base/ip-network.ts'
 import { encryptedNetwork, nodeNetwork } from '../../base/node-network.ts'
+import { useTimeZoneDirectory } from '../../base/time-zone-directory.ts'
 import { DirectHttpSender } from '../../egress/direct-http-sender.ts'
 import { createSystemDnsLookup, localAddresses } from '../../egress/system-dns-lookup.ts'
 import type { AdminBackend } from '../../gateway/admin/admin-backend.ts'
@@ -120,6 +121,8 @@ export class Broker {
    * @throws the operating system's error if a port cannot be bound
    */
   static async start(input: BrokerSettings): Promise<Broker> {
+    const zoneWarning = useTimeZoneDirectory(input.options.get('time.zone.data.dir') || null)
+    if (zoneWarning !== null) input.logger.warn('ignored time.zone.data.dir', { reason: zoneWarning })
     let broker: Broker | null = null
     let onSettled = () => {}
     const startupSettled = new Promise<void>((resolve) => {

@@ -66,6 +66,7 @@ it('reports a corrupt log as unhealthy and names the partition', async () => {
       expect.stringMatching(/^partitions with an offline replica.*: t \[0\]$/),
       'broker 1: replicas that are corrupt or being repaired: t [0]',
       "  Check the broker's disk and log.",
+      expect.stringMatching(/^time zone data: /),
     ],
   ])
   expect(JSON.parse((await health('--json')).lines[0]!)).toMatchObject({

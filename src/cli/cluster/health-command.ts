@@ -2,6 +2,7 @@ import { sleep } from '../../base/timing.ts'
 import {
   type ClusterHealth,
   checkClusterHealth,
+  formatTimeZoneData,
   isHealthy,
   liveBrokerCount,
 } from '../../kafka-client/admin/cluster-health.ts'
@@ -90,6 +91,8 @@ async function printHealth(
     if (backup?.ageMs != null)
       await io.out(`last backup: ${formatDuration(backup.ageMs)} ago, in ${backup.repository}\n`)
     for (const line of formatFindings(health, brokersMin)) await io.out(`${line}\n`)
+    if (health.timeZoneData.length > 0)
+      await io.out(`time zone data: ${formatTimeZoneData(health.timeZoneData)}\n`)
     if (health.outboxes?.length) await io.out(`\n${output.formatTable(health.outboxes, OUTBOX_COLUMNS)}`)
   }
   return healthy ? EXIT_OK : EXIT_FAILED

@@ -59,12 +59,23 @@ export class CommandRunner {
       return controller.signal
     }
     try {
+      const zones = io.variables['MILLRACE_TIME_ZONE_DATA_DIR']
+      if (zones) await useZoneDirectory(zones)
       this.exitCode = (await action({ io, json, output: new Output(io, json), interruptSignal })) ?? EXIT_OK
     } catch (error) {
       this.exitCode = printError(io, json, error)
     } finally {
       for (const cleanup of cleanups) cleanup()
     }
+  }
+}
+
+async function useZoneDirectory(directory: string): Promise<void> {
+  const { useTimeZoneDirectory } = await import('../../base/time-zone-directory.ts')
+  try {
+    useTimeZoneDirectory(directory)
+  } catch (error) {
+    throw usageError(messageOf(error).replace('time.zone.data.dir', 'MILLRACE_TIME_ZONE_DATA_DIR'))
   }
 }
 

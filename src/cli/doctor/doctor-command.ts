@@ -25,6 +25,7 @@ import {
   checkNodeVersion,
   checkOpenFiles,
   checkPort,
+  checkTimeZoneData,
   type Diagnosis,
   type DiagnosisStatus,
   RUNNING_CHECK,
@@ -65,6 +66,7 @@ async function doctor(
   const file = options.config ?? null
   const { values } = settings
   const nowMs = io.environment.wallMs()
+  results.push(checkTimeZoneData(brokerOptions.get('time.zone.data.dir') || null, nowMs))
   results.push(...checkSecurity({ options: brokerOptions, values, file, nowMs }))
   if (remoteListeners(brokerOptions).length > 0)
     results.push(...checkProduction(brokerOptions, readHostFacts(brokerOptions, nowMs)))
@@ -125,7 +127,7 @@ export function addDoctorCommand(program: CliCommand): void {
     })
     .details(
       "Pass doctor the options that you would pass to 'millrace start'. The checks cover the Node.js version, native " +
-        'addons, the open file limit, memory, ports, security settings, the data directory and its encryption key, disk ' +
+        'addons, the open file limit, memory, time zone data, ports, security settings, the data directory and its encryption key, disk ' +
         'space, fsync latency and the clock. The journal check runs the recovery of a start in memory. Each check reports ok, warn or FAIL. The exit code is 1 ' +
         'if any check fails.',
       "If the broker accepts remote clients, doctor also checks what production needs of one machine: a supported Node.js, free disk space, clock synchronization, a supervisor, the list of peers, and that the CA's key is elsewhere. 'millrace cluster health' checks the cluster.",

@@ -7,6 +7,8 @@ import { dirname, join } from 'node:path'
 import type { Environment } from '../../base/environment.ts'
 import { messageOf, tryOrNull } from '../../base/errors.ts'
 import { misparsesEscapedKeys } from '../../base/json-text.ts'
+import { oldTimeZoneDataWarnings, timeZoneDataVersion } from '../../base/time-zone-data.ts'
+import { useTimeZoneDirectory } from '../../base/time-zone-directory.ts'
 import { openFilesMax } from '../../broker/net/open-file-limit.ts'
 import { type Address, formatAddress } from '../../kafka-client/connection/address.ts'
 import { loadBlockDecoder } from '../../protocol/compression-lz4-block.ts'
@@ -65,6 +67,19 @@ export function checkNodeVersion(
   return isOld
     ? fail('node', `Node ${version} is too old: install ${NODE_MIN.join('.')} or later`)
     : ok('node', `Node ${version}`)
+}
+
+/** Checks the time zone data that a broker would use if `time.zone.data.dir` is `directory`. */
+export function checkTimeZoneData(directory: string | null, nowMs: number): Diagnosis {
+  const check = 'time zone data'
+  try {
+    const ignored = useTimeZoneDirectory(directory)
+    const [old] = oldTimeZoneDataWarnings(nowMs)
+    const warning = old ? `${old.message}. ${old.nextStep}` : ignored
+    return warning === null ? ok(check, timeZoneDataVersion()) : warn(check, warning)
+  } catch (error) {
+    return fail(check, messageOf(error))
+  }
 }
 
 type PackageLoader = (name: string) => unknown

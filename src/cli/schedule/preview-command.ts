@@ -1,3 +1,4 @@
+import { formatLocalTime } from '../../base/time-zone.ts'
 import {
   affectedLocalTimes,
   clockChanges,
@@ -19,7 +20,6 @@ import {
 import {
   abbreviateList,
   formatClockChange,
-  formatLocalTime,
   formatTimeOfDay,
   formatUtcTime,
   formatWeekdayTime,

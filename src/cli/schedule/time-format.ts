@@ -1,17 +1,8 @@
 import type { Schedule } from '../../../sdk/javascript/src/generated/paths.ts'
-import type { TimeZone } from '../../base/time-zone.ts'
+import { formatLocalTime, type TimeZone } from '../../base/time-zone.ts'
 import type { ClockChange } from '../../extensions/scheduler/cron/next-run.ts'
 
 const WEEKDAYS = ['Sun', 'Mon', 'Tue', 'Wed', 'Thu', 'Fri', 'Sat'] as const
-
-/** Formats a Unix time as local time in `zone`, such as `2026-03-29T03:00:00+02:00`. */
-export function formatLocalTime(zone: TimeZone, atMs: number): string {
-  const { offsetS } = zone.periodAt(Math.floor(atMs / 1_000))
-  const minutes = Math.abs(Math.round(offsetS / 60))
-  const twoDigits = (value: number) => String(value).padStart(2, '0')
-  const offset = `${offsetS < 0 ? '-' : '+'}${twoDigits(Math.floor(minutes / 60))}:${twoDigits(minutes % 60)}`
-  return `${formatUtcTime(atMs + offsetS * 1_000).slice(0, -1)}${offset}`
-}
 
 /** Formats a Unix time as local time with the weekday, such as `Sun 2026-03-29 03:00:00 +02:00`. */
 export function formatWeekdayTime(zone: TimeZone, atMs: number): string {

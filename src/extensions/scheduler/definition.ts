@@ -242,7 +242,15 @@ export function parseStoredSchedule(
   { id, definition, endMs }: NamedSchedule,
   zones: TimeZoneCache,
 ): ParsedSchedule {
-  const schedule = parse(id, definition, { endMs: endMs ?? undefined, isStored: true }, zones)
+  const { limit, end } = definition
+  let schedule = parse(id, definition, { endMs: endMs ?? undefined, isStored: true }, zones)
+  // A run limit ends just after the last run, unless other time zone data has moved that run.
+  if (
+    limit !== undefined &&
+    endMs !== null &&
+    (schedule instanceof ScheduleError || nextRun(schedule, endMs - 2) === null)
+  )
+    schedule = parse(id, definition, { endMs: parseRfc3339(end) ?? undefined, limit, isStored: true }, zones)
   // Time zones are occasionally renamed or removed. A schedule that no longer parses does not run.
   return schedule instanceof ScheduleError
     ? (parseSchedule('@manually', {}, zones) as ParsedSchedule)

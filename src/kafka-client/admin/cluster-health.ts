@@ -64,6 +64,8 @@ export interface ClusterHealth {
   /** The problems that brokers report about their own state, and brokers whose report could not be read. */
   readonly problems: readonly (HealthProblem & { readonly brokerId: number })[]
   readonly warnings: readonly HealthWarning[]
+  /** The release of each reporting broker's time zone data, or null if the broker uses that of Node.js. */
+  readonly timeZoneData: readonly { readonly broker: number; readonly version: string | null }[]
   /** The last backup, or null if no responding broker knows one. */
   readonly backup: BackupStatus | null
   /** The outboxes that this client may describe, or null if they are unknown. */
@@ -165,12 +167,35 @@ function checkWarnings(reports: readonly (Partial<HealthReport> | null)[], broke
   )
   const merged = [...groupBy(ofBrokers, ({ warning }) => warning.message).values()].map((group) => {
     const { warning } = group[0]!
-    const subject = `${group.length === 1 ? 'broker' : 'brokers'} ${group.map(({ id }) => id).join(', ')}`
-    return { ...warning, message: `${subject}: ${warning.message}` }
+    return { ...warning, message: `${formatBrokers(group.map(({ id }) => id!))}: ${warning.message}` }
   })
   const backup = mainBackup(reports.flatMap((report) => report?.backup ?? []))
-  return { outboxes, backup, warnings: [...logins, ...warnings, ...ofCluster, ...merged] }
+  const timeZoneData = reports.flatMap((report, index) =>
+    report?.isController === undefined
+      ? []
+      : { broker: brokerIds[index]!, version: report.timeZoneData ?? null },
+  )
+  if (timeZoneData.some(({ version }) => version !== timeZoneData[0]!.version))
+    merged.push({
+      kind: 'time-zone-data-differs',
+      message: `the brokers differ in their time zone data: ${formatTimeZoneData(timeZoneData)}`,
+      nextStep: 'Give all brokers the same release of Millrace and the same data in time.zone.data.dir.',
+    })
+  return { outboxes, backup, timeZoneData, warnings: [...logins, ...warnings, ...ofCluster, ...merged] }
 }
+
+/** Formats the versions such as `2026f (brokers 1, 2), unknown (broker 3)`. */
+export function formatTimeZoneData(versions: ClusterHealth['timeZoneData']): string {
+  return Array.from(
+    groupBy(versions, ({ version }) => version ?? 'unknown'),
+    ([version, group]) => {
+      return `${version} (${formatBrokers(group.map(({ broker }) => broker))})`
+    },
+  ).join(', ')
+}
+
+const formatBrokers = (ids: readonly number[]) =>
+  `${ids.length === 1 ? 'broker' : 'brokers'} ${ids.join(', ')}`
 
 /** Takes the outboxes from the report of the broker that leads the relay service. */
 function checkOutboxes(

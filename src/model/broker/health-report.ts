@@ -68,6 +68,8 @@ export interface HealthReport {
   readonly brokerWarnings: readonly HealthWarning[]
   /** The warnings about the whole cluster. Only the controller has any. */
   readonly clusterWarnings: readonly HealthWarning[]
+  /** The release of this broker's time zone data. The previous release of Millrace reports none. */
+  readonly timeZoneData?: string
   /** The result of `mainBackup`. */
   readonly backup: BackupStatus | null
   /** The failed logins on all listeners of this broker in the last `FAILED_LOGIN_MINUTES`. */

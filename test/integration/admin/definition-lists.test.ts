@@ -59,9 +59,10 @@ test('previews an unsaved pattern, or returns why it is invalid', async () => {
   const range = { start: '2100-01-01T00:00:00Z', end: '2100-01-04T00:00:00Z' }
   expect(
     await preview({ pattern: '0 12 * * *', zone: 'Asia/Tokyo', exclude: '2100-01-01\n2100-01-03', ...range }),
-  ).toEqual({ times: ['2100-01-02T03:00:00.000Z'], error: null })
+  ).toEqual({ times: ['2100-01-02T03:00:00.000Z'], local_times: ['2100-01-02T12:00:00+09:00'], error: null })
   expect(await preview({ pattern: '@daily', zone: 'Berlin' })).toEqual({
     times: [],
+    local_times: [],
     error: expect.stringContaining('Europe/Berlin'),
   })
 })

@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { type AddressInfo, createServer as createTcpServer } from 'node:net'
+import moment from 'moment-timezone'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { systemEnvironment } from '../../../src/base/environment.ts'
 import { BUILT_IN_SERVICES } from '../../../src/broker/service-host/hosted-services.ts'
@@ -214,18 +215,10 @@ describe('a hostile cluster that shares services', () => {
       overrideHashes: [],
     }))
     const body = JSON.stringify({ nowMs: 1, version: 'v', rules, keyResults: [], lineage: [CLUSTER_ID] })
-    let formatterCount = 0
-    const construct = (target: typeof Intl.DateTimeFormat, args: []) => {
-      formatterCount++
-      return new target(...args)
-    }
-    const original = Intl.DateTimeFormat
-    Intl.DateTimeFormat = new Proxy(original, { construct })
-    onTestFinished(() => {
-      Intl.DateTimeFormat = original
-    })
+    const unpack = vi.spyOn(moment.tz, 'unpack')
+    onTestFinished(() => unpack.mockRestore())
     const local = await startPeer({ limits: ['global'] }, () => body)
     await local.expectStatus({ services_status: [{ sync_age_seconds: expect.any(Number) }] })
-    expect(formatterCount).toBeLessThan(5)
+    expect(unpack.mock.calls.length).toBeLessThan(5)
   })
 })

@@ -19,11 +19,11 @@ afterEach(async () => {
 const first = () => cluster.members[0]!.broker
 const cli = (line: string) => runCliOnClock(cluster, first().port, line)
 
-/** Waits until `cluster health` exits with code 0, and returns its lines without the status and the advice. */
+/** Waits until `cluster health` exits with code 0, and returns its lines without the status, versions and advice. */
 async function healthLines(): Promise<string[]> {
   const { exitCode, lines } = await cli('cluster health --wait 60s')
   expect(exitCode).toBe(0)
-  return lines.slice(1).filter((line) => !line.startsWith(' '))
+  return lines.slice(1).filter((line) => !/^( |time zone data: )/.test(line))
 }
 
 /** Returns the samples of all brokers whose name starts with `prefix`. */

@@ -1,3 +1,5 @@
+import moment from 'moment-timezone'
+
 const UNITS = { minute: 60_000, second: 1_000 } as const
 /** The interval at which the UTC offset is sampled. If it is unchanged, the times in between are computed. */
 const QUARTER_MS = 900_000
@@ -24,7 +26,7 @@ export interface LocalTime {
   readonly second: number
 }
 
-/** Yields every minute or second of a period, with its local time in `zone` according to Intl. */
+/** Yields every minute or second of a period, with its local time in `zone` according to moment-timezone's own lookup. */
 export function* localTimesOf(
   zone: string,
   fromMs: number,
@@ -33,8 +35,8 @@ export function* localTimesOf(
 ): Generator<readonly [atMs: number, wall: LocalTime]> {
   const unitMs = UNITS[unit]
   const factory = new LocalTimeFactory(unit)
-  const format = new Intl.DateTimeFormat('sv-SE', { timeZone: zone, dateStyle: 'short', timeStyle: 'medium' })
-  const localMsAt = (ms: number): number => Date.parse(`${format.format(ms).replace(' ', 'T')}Z`)
+  const offsets = moment.tz.zone(zone)!
+  const localMsAt = (ms: number): number => ms - Math.round(offsets.utcOffset(ms) * 60_000)
   let localMs = localMsAt(fromMs)
   for (let quarterMs = fromMs; quarterMs < untilMs; quarterMs += QUARTER_MS) {
     const nextLocalMs = localMsAt(quarterMs + QUARTER_MS)

@@ -1175,6 +1175,13 @@ export type HealthFinding = {
   "broker": number | null
 }
 
+export type TimeZoneData = {
+  /** The ID of the broker. */
+  "broker": number
+  /** The IANA release, such as `2026f`, or null if the broker does not report it. */
+  "version": string | null
+}
+
 /** An error that rejected rows have in common. */
 export type OutboxRejectionReason = {
   /** The reason for the rejection. */
@@ -1249,6 +1256,8 @@ export type ClusterHealth = {
   "partitions": number
   /** The problems and the operations in progress, the most severe first. */
   "findings": (HealthFinding)[]
+  /** The time zone data of each broker that responded. */
+  "time_zone_data"?: (TimeZoneData)[]
   /** The outboxes that you may describe. Omitted if they are unknown. */
   "outboxes"?: (OutboxStatus)[]
 }
@@ -3580,6 +3589,8 @@ export type NextRun = {
   "scheduled_for": string
   /** When the schedule run will fire: `scheduled_for` plus jitter. */
   "due": string
+  /** `due` in the schedule's time zone, with its UTC offset. */
+  "due_local": string
 }
 
 /** The upcoming runs of the schedule. */
@@ -3591,6 +3602,8 @@ export type NextRuns = {
 export type CronPreview = {
   /** The next five run times of the cron pattern, or fewer if it ends. */
   "times": (string)[]
+  /** The same times in the pattern's time zone, with their UTC offsets. */
+  "local_times": (string)[]
   /** Why the cron pattern or one of its settings is invalid, or null if all are valid. */
   "error": string | null
 }

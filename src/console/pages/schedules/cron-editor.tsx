@@ -61,40 +61,29 @@ export function CronPreview({ texts }: { readonly texts: Texts }) {
       <strong>Next runs</strong>
       {(texts['limit'] || texts['jitter_ms']) && <span class="muted"> without the run limit and jitter</span>}
       <Loaded query={preview}>
-        {({ times, error }) =>
-          error ? (
-            <Notice tone="warning">{error}</Notice>
-          ) : (
-            <RunTimes times={times} zone={zoneOf(pattern!, zone)} />
-          )
+        {({ local_times: times, error }) =>
+          error ? <Notice tone="warning">{error}</Notice> : <RunTimes times={times} />
         }
       </Loaded>
     </section>
   )
 }
 
-/** Returns the time zone of a schedule, which a `CRON_TZ=` prefix in the pattern can set. */
-export function zoneOf(pattern: string, zone: string | undefined): string {
-  return /^\s*(?:CRON_)?TZ=(\S+)/.exec(pattern)?.[1] ?? (zone || 'UTC')
+/** Formats a time at its own UTC offset, because the browser's time zone data can differ from the broker's. */
+function formatAtOffset(time: string): string {
+  const local = new Date(`${time.slice(0, -6)}Z`)
+  const offset = time.slice(-6).replace('+00:00', '')
+  return `${local.toLocaleTimeString('en-GB', { timeZone: 'UTC', ...DATE_PARTS })} UTC${offset}`
 }
 
-function formatInZone(time: string, timeZone: string): string {
-  try {
-    return new Date(time).toLocaleTimeString('en-GB', { timeZone, ...DATE_PARTS, timeZoneName: 'short' })
-  } catch {
-    // The browser's time zone database can be older than the broker's.
-    return time
-  }
-}
-
-/** A list of upcoming times in a schedule's own time zone. */
-export function RunTimes({ times, zone }: { readonly times: readonly string[]; readonly zone: string }) {
+/** A list of upcoming times in a schedule's own time zone. Each ends with its UTC offset. */
+export function RunTimes({ times }: { readonly times: readonly string[] }) {
   if (times.length === 0) return <p class="muted">No runs are scheduled.</p>
   return (
     <ol class="run-times">
       {times.map((time) => (
         <li key={time}>
-          {formatInZone(time, zone)}{' '}
+          {formatAtOffset(time)}{' '}
           <span class="muted">
             <Time value={time} isRelative />
           </span>

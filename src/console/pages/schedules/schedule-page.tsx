@@ -10,7 +10,7 @@ import { Empty, Loaded, Notice } from '../../ui/status.tsx'
 import { Time } from '../../ui/values.tsx'
 import { Change } from '../definitions/definition-actions.tsx'
 import { settingsOf } from '../definitions/definition-form.tsx'
-import { PRESETS, RunTimes, zoneOf } from './cron-editor.tsx'
+import { PRESETS, RunTimes } from './cron-editor.tsx'
 import { Dependencies, describeDependencies } from './dependency-graph.tsx'
 import { JobLink, RunHistory } from './run-history.tsx'
 import { Backfill, RunNow, SaveSchedule } from './schedule-actions.tsx'
@@ -31,7 +31,9 @@ async function load(id: string, signal: AbortSignal) {
     api.GET('/v1/runs', { params: { query: { schedule: id } }, signal }),
     api.GET('/v1/schedules/{id}/preview', { params: { path: { id }, query: { n: 5 } }, signal }),
   ])
-  return { data: { ...saved.data, runs: history.data.runs, times: preview.data.runs.map(({ due }) => due) } }
+  return {
+    data: { ...saved.data, runs: history.data.runs, times: preview.data.runs.map((run) => run.due_local) },
+  }
 }
 
 /** The page of one schedule, with its past and upcoming runs. */
@@ -71,7 +73,7 @@ export function SchedulePage({ id }: { readonly id: string }) {
             <div class="columns">
               {times.length > 0 && !schedule.state.paused && (
                 <Card title="Next runs">
-                  <RunTimes times={times} zone={zoneOf(schedule.pattern, schedule.zone)} />
+                  <RunTimes times={times} />
                 </Card>
               )}
               <Card title="Settings">

@@ -1,4 +1,4 @@
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { nextRun } from './next-run.ts'
 import { parseSchedule } from './parse-schedule.ts'
 import type { ParsedSchedule } from './parsed-schedule.ts'
@@ -11,13 +11,9 @@ test.each([
   ['15 2 * 10 0#1', 'Australia/Lord_Howe', 'skip'],
 ] as const)('needs few offset lookups to find that %s is always in a gap in %s', (pattern, zone, dst) => {
   const schedule = parseSchedule(pattern, { zone, dst }, new TimeZoneCache()) as ParsedSchedule
-  const lookups = vi.spyOn(Intl.DateTimeFormat.prototype as { format: unknown }, 'format', 'get')
-  onTestFinished(() => lookups.mockRestore())
+  const lookups = vi.spyOn(schedule.zone, 'periodAt')
   expect(nextRun(schedule, Date.UTC(2027, 0))).toBeNull()
   expect(lookups.mock.calls.length).toBeLessThan(1_000)
-  lookups.mockClear()
-  nextRun(schedule, Date.UTC(2027, 0))
-  expect(lookups).not.toHaveBeenCalled()
 })
 
 test.each([

@@ -69,7 +69,6 @@ function nextTime(schedule: ParsedSchedule, afterMs: number): number | null {
  * Returns the next match of a cron pattern in Unix seconds, or null. Searches one period of constant UTC
  * offset at a time.
  */
-// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
 function nextCronTimeS(schedule: ParsedSchedule, pattern: CronPattern, afterS: number): number | null {
   const { zone, dst } = schedule
   const shouldCatchUp = compensatesForDst(schedule)
@@ -83,7 +82,7 @@ function nextCronTimeS(schedule: ParsedSchedule, pattern: CronPattern, afterS: n
       if (skippedS !== null && skippedS < startS + offsetS) return startS
     }
     const wallS = fromS + offsetS
-    let nextS =
+    const nextS =
       pattern.nextLocalTime(shouldSkipRepeats ? Math.max(wallS, repeatsUntilLocalS) : wallS) ??
       Number.POSITIVE_INFINITY
     // If clocks go back at `endS`, Quartz ignores the first pass of the times that repeat.
@@ -92,13 +91,7 @@ function nextCronTimeS(schedule: ParsedSchedule, pattern: CronPattern, afterS: n
     // A clock change in the near future may repeat local times before `nextS`. Beyond that, the search can
     // jump to shortly before `nextS`.
     const isFar = fromS > afterS + 2 * DAY_S
-    // A pattern can fall in the daylight saving gap of every year. Computing all those periods takes 100 ms.
-    while (isFar && !shouldCatchUp && nextS < Number.POSITIVE_INFINITY) {
-      const gapEndS = zone.recurringGapEnd(period, nextS)
-      if (gapEndS === null) break
-      nextS = pattern.nextLocalTime(gapEndS) ?? Number.POSITIVE_INFINITY
-    }
-    if (isFar && nextS === Number.POSITIVE_INFINITY) return null
+    if (nextS === Number.POSITIVE_INFINITY && (isFar || endS === nextS)) return null
     fromS = isFar ? Math.max(endS, nextS - OFFSET_DIFFERENCE_S_MAX) : endS
   }
 }

@@ -37,6 +37,7 @@ export class CronPattern {
    * or step.
    */
   readonly isFixedTime: boolean
+  readonly hasEveryHour: boolean
   readonly #seconds: Int8Array
   readonly #minutes: Int8Array
   readonly #hours: Int8Array
@@ -59,6 +60,7 @@ export class CronPattern {
     const minutes = parser.parseField(MINUTE_FIELD, minute)
     const hours = parser.parseField(HOUR_FIELD, hour)
     this.isFixedTime = ![minute, hour].some(({ text }) => parser.dialect.interval.test(text))
+    this.hasEveryHour = hours.size === 24
     this.#seconds = nextValueTable(seconds, SECOND_FIELD.last)
     this.#minutes = nextValueTable(minutes, MINUTE_FIELD.last)
     this.#hours = nextValueTable(hours, HOUR_FIELD.last)
@@ -69,7 +71,7 @@ export class CronPattern {
     )
     this.#years = year.text === '*' ? null : parser.parseField(YEAR_FIELD, year)
     this.#lastYear = Math.max(...(this.#years ?? [YEAR_FIELD.last]))
-    const isUnrestricted = [seconds.size === 60, minutes.size === 60, hours.size === 24]
+    const isUnrestricted = [seconds.size === 60, minutes.size === 60, this.hasEveryHour]
     this.#granularityS = [1, MINUTE_S, HOUR_S, DAY_S].at(isUnrestricted.indexOf(false))!
     this.#firstTimeS = this.#hours[0]! * HOUR_S + this.#minutes[0]! * MINUTE_S + this.#seconds[0]!
   }

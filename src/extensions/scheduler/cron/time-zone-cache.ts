@@ -1,9 +1,10 @@
 import { nearestNames } from '../../../base/options.ts'
 import { isTimeZone, TimeZone } from '../../../base/time-zone.ts'
+import { shippedTimeZones } from '../../../base/time-zone-data.ts'
 
 const CACHED_ZONES_MAX = 64
 
-/** Caches time zones by name, so that schedules in the same zone share its computed UTC offsets. */
+/** Caches time zones by name, so that schedules in the same zone share one object. */
 export class TimeZoneCache {
   readonly #zones = new Map<string, TimeZone>()
 
@@ -28,7 +29,7 @@ function unknownZoneMessage(name: string): string {
       hours === undefined ? '' : `, or Etc/GMT${sign === '+' ? '-' : '+'}${hours} for a fixed offset`
     return `${name} is a UTC offset, not a time zone: use an IANA name such as Europe/Berlin${fixed}`
   }
-  const zones = Intl.supportedValuesOf('timeZone')
+  const zones = shippedTimeZones().names.filter((zone) => zone.includes('/'))
   const zonesByCity = new Map(zones.map((zone) => [zone.slice(zone.lastIndexOf('/') + 1), zone]))
   const city = name.slice(name.lastIndexOf('/') + 1)
   const suggestions = [

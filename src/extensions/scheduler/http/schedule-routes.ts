@@ -1,7 +1,7 @@
 import { calendarMs } from '../../../base/environment.ts'
 import { isJson } from '../../../base/json-syntax.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
-import { loadLocales } from '../../../base/time-zone.ts'
+import { formatLocalTime, loadTimeZones } from '../../../base/time-zone.ts'
 import { parseVersionCondition } from '../../../endpoint/conditional-requests.ts'
 import { bindRoutes, defineRoute, resourceAccess } from '../../../endpoint/define-route.ts'
 import { failWith } from '../../../endpoint/http-problem.ts'
@@ -62,13 +62,13 @@ type ScheduleInputs = JsonOf<typeof SCHEDULE_BATCH_SCHEMA>['schedules']
 export function scheduleRoutes(schedules: SchedulerFacade): readonly HttpRoute[] {
   return bindRoutes('Schedules', SCHEDULER_ROUTE_DOCS, schedules, {
     listSchedules,
-    putSchedules: { ...putSchedules, warmUp: loadLocales },
+    putSchedules: { ...putSchedules, warmUp: loadTimeZones },
     getSchedule: crud.get,
-    putSchedule: { ...crud.put, warmUp: loadLocales },
-    patchSchedule: { ...crud.patch, warmUp: loadLocales },
+    putSchedule: { ...crud.put, warmUp: loadTimeZones },
+    patchSchedule: { ...crud.patch, warmUp: loadTimeZones },
     deleteSchedule: crud.delete,
     previewSchedule,
-    previewCron: { ...previewCron, warmUp: loadLocales },
+    previewCron: { ...previewCron, warmUp: loadTimeZones },
     pauseSchedule: pauseOrResume('pause'),
     resumeSchedule: pauseOrResume('resume'),
     triggerSchedule,
@@ -255,6 +255,7 @@ const previewSchedule = defineRoute('GET', '/v1/schedules/:id/preview', {
       run_id: runIdOf(id, at),
       scheduled_for: formatRunTime(at),
       due: formatRunTime(dueTime(parsed, at)),
+      due_local: formatLocalTime(parsed.zone, dueTime(parsed, at)),
     }))
     return jsonResponse(200, { runs })
   },
@@ -269,9 +270,12 @@ const previewCron = defineRoute('GET', '/v1/cron/preview', {
     if (environment === null) return schedulerProblem('not-ready', 'the broker is starting: try again')
     const definition = { ...timing, exclude: exclude.split('\n').filter(Boolean), target: { queue: name } }
     const named = validateSchedule(name, definition, zones)
-    if (named instanceof ScheduleError) return jsonResponse(200, { times: [], error: named.message })
-    const times = nextRuns(parseStoredSchedule(named, zones), calendarMs(environment), CRON_PREVIEW_COUNT)
-    return jsonResponse(200, { times: times.map(formatRunTime), error: null })
+    if (named instanceof ScheduleError)
+      return jsonResponse(200, { times: [], local_times: [], error: named.message })
+    const parsed = parseStoredSchedule(named, zones)
+    const times = nextRuns(parsed, calendarMs(environment), CRON_PREVIEW_COUNT)
+    const localTimes = times.map((at) => formatLocalTime(parsed.zone, at))
+    return jsonResponse(200, { times: times.map(formatRunTime), local_times: localTimes, error: null })
   },
 })
 

@@ -168,6 +168,7 @@ export const NEXT_RUNS_SCHEMA = exactObject('NextRuns', {
           run_id: { type: 'string' },
           scheduled_for: TIME,
           due: string('When the schedule run will fire: `scheduled_for` plus jitter.'),
+          due_local: string("`due` in the schedule's time zone, with its UTC offset."),
         },
       }),
     },
@@ -195,6 +196,7 @@ export const CRON_PREVIEW_SCHEMA = exactObject('CronPreview', {
   description: 'The next run times of a cron pattern, or why the pattern is invalid.',
   properties: {
     times: arrayOf(TIME, 'The next five run times of the cron pattern, or fewer if it ends.'),
+    local_times: arrayOf(TIME, "The same times in the pattern's time zone, with their UTC offsets."),
     error: nullableString(
       'Why the cron pattern or one of its settings is invalid, or null if all are valid.',
     ),

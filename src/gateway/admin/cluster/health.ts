@@ -7,6 +7,7 @@ import {
   type JsonOf,
   nonNegativeInteger,
   nullableInteger,
+  nullableString,
   object,
   string,
 } from '../../../endpoint/json-schemas.ts'
@@ -36,6 +37,13 @@ const FINDING = object('HealthFinding', {
     message: string('What the check found.'),
     next_step: string('What an operator should do.'),
     broker: nullableInteger('The ID of the affected broker, or null if there is no single one.'),
+  },
+})
+
+const TIME_ZONE_DATA = object('TimeZoneData', {
+  properties: {
+    broker: nonNegativeInteger('The ID of the broker.'),
+    version: nullableString('The IANA release, such as `2026f`, or null if the broker does not report it.'),
   },
 })
 
@@ -80,6 +88,7 @@ const getClusterHealth = defineRoute('GET', '/v1/cluster/health', {
         topics: nonNegativeInteger('The number of topics that you may describe, including internal topics.'),
         partitions: nonNegativeInteger('The number of partitions of those topics.'),
         findings: arrayOf(FINDING, 'The problems and the operations in progress, the most severe first.'),
+        time_zone_data: arrayOf(TIME_ZONE_DATA, 'The time zone data of each broker that responded.'),
         outboxes: arrayOf(OUTBOX, 'The outboxes that you may describe. Omitted if they are unknown.'),
       },
       required: ['healthy', 'brokers', 'live_brokers', 'topics', 'partitions', 'findings'],
@@ -99,6 +108,7 @@ const getClusterHealth = defineRoute('GET', '/v1/cluster/health', {
       topics,
       partitions,
       findings: healthFindings(health).map(findingBody),
+      time_zone_data: [...health.timeZoneData],
       ...(outboxes && { outboxes: [...outboxes] }),
     })
   },

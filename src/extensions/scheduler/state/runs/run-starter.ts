@@ -20,6 +20,7 @@ import {
   type StoredSchedule,
   withPendingRun,
 } from '../schedules/schedule-store.ts'
+import { withCurrentZoneData } from '../schedules/zone-correction.ts'
 import type { RunDispatcher } from './run-dispatcher.ts'
 import { runEffect, scheduleDenialReason } from './run-output.ts'
 import { runIdOf, runRecord } from './run-record.ts'
@@ -76,6 +77,8 @@ export class RunStarter {
     // A timer fires early if the clock has stepped back.
     if (!isDue) return this.#postpone(timerId, dueMs)
     const parsed = this.#stores.parsedSchedules.get(stored)
+    const corrected = withCurrentZoneData(parsed, progress, nowMs)
+    if (corrected !== progress) return withProgress(null, stored, corrected)
     const { setBackFromMs = 0, repeat } = progress
     const isMisfire = nextMs > progress.catchUpUntilMs && nowMs - dueMs > MISFIRE_THRESHOLD_MS
     // The clock was behind and has been corrected. The times that it skipped were not missed.

@@ -5,6 +5,7 @@ import type { ClockCommand, SchedulerDecision, SchedulerEvent } from '../command
 import type { RunDispatcher } from '../runs/run-dispatcher.ts'
 import type { SchedulerStores } from '../scheduler-stores.ts'
 import { advanceAfter, progressEvent, rewindProgress } from './schedule-store.ts'
+import { withCurrentZoneData } from './zone-correction.ts'
 
 /** A clock that returns to within this distance of its former course has been corrected. */
 const SKEW_MS_MAX = 10_000
@@ -84,13 +85,15 @@ export class ClockRecovery {
       const stored = this.#stores.schedules.get(id)!
       this.#stores.runs.resetTimers(id)
       events.push(...this.#dispatcher.clampWaitTimes(stored, context))
-      const { nextMs, isPaused } = stored.progress
-      if (!isPaused && (nextMs === null || nextMs > nowMs)) {
+      if (!stored.progress.isPaused) {
         const parsed = this.#stores.parsedSchedules.get(stored)
-        const rewound = rewindProgress(parsed, stored.progress, fromMs, context, undidForwardStep)
-        const progress = advanceAfter(parsed, rewound, fromMs)
-        if (progress.nextMs !== nextMs || rewound !== stored.progress)
-          events.push(progressEvent(stored, progress))
+        let progress = withCurrentZoneData(parsed, stored.progress, nowMs)
+        if (progress.nextMs === null || progress.nextMs > nowMs) {
+          const rewound = rewindProgress(parsed, progress, fromMs, context, undidForwardStep)
+          const advanced = advanceAfter(parsed, rewound, fromMs)
+          if (advanced.nextMs !== progress.nextMs || rewound !== progress) progress = advanced
+        }
+        if (progress !== stored.progress) events.push(progressEvent(stored, progress))
       }
       if (++count === RECOMPUTE_BATCH_SIZE) return { events, timers: [recomputeTimesTimer(id, sinceMs)] }
     }

@@ -156,9 +156,12 @@ export class ScheduleEditor {
     if (isSameJson(existing.definition, named.definition))
       return isSameOwner(existing.owner, named.owner) ? existing : { ...existing, owner: named.owner }
     const [before, after] = [existing, named].map((item) => JSON.stringify(item.definition.depends_on))
-    const progress = before === after ? existing.progress : { ...existing.progress, joins: [] }
-    const changed = { ...named, version: context.uniqueId(), progress }
-    if (isSameTiming(existing, named) || progress.isPaused) return changed
+    const kept = before === after ? existing.progress : { ...existing.progress, joins: [] }
+    const changed = { ...named, version: context.uniqueId(), progress: kept }
+    if (isSameTiming(existing, named)) return changed
+    // Another zone must not look like a change of the time zone data.
+    const { anchor: _, ...progress } = kept
+    if (progress.isPaused) return { ...changed, progress }
     const { nextMs } = progress
     // Keep the next run. Its scheduled time has passed, and only jitter or broker downtime has delayed it.
     if (nextMs !== null && nextMs <= nowMs)

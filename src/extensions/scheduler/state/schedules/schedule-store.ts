@@ -10,7 +10,8 @@ import type { ParsedSchedule } from '../../cron/parsed-schedule.ts'
 import type { NamedSchedule } from '../../definition.ts'
 import { DependencyGraph, type DependencyJoin } from '../dag/dependencies.ts'
 import type { FiredRun } from '../runs/run-store.ts'
-import { type FiredRange, IDLE_MS_MAX, nextUnfiredRun, reopenFutureTimes } from './fired-ranges.ts'
+import { type FiredRange, IDLE_MS_MAX, reopenFutureTimes } from './fired-ranges.ts'
+import { nextAnchoredRun, type ZoneAnchor } from './zone-anchor.ts'
 
 /** The runtime state of a schedule: its next run, counters and queued work. Times are Unix milliseconds. */
 export interface ScheduleProgress {
@@ -21,6 +22,7 @@ export interface ScheduleProgress {
    */
   readonly nextMs: number | null
   readonly dueMs: number | null
+  readonly anchor?: ZoneAnchor
   /**
    * Only scheduled times after this time fire. Set when the schedule is created or resumed, or its timing
    * changes.
@@ -126,8 +128,8 @@ export function advanceAfter(
   progress: ScheduleProgress,
   atMs: number,
 ): ScheduleProgress {
-  const nextMs = nextUnfiredRun(parsed, progress.firedRanges ?? [], Math.max(atMs, progress.sinceMs))
-  return { ...progress, nextMs, dueMs: nextMs === null ? null : dueTime(parsed, nextMs) }
+  const next = nextAnchoredRun(parsed, progress, Math.max(atMs, progress.sinceMs))
+  return { ...progress, ...next, dueMs: next.nextMs === null ? null : dueTime(parsed, next.nextMs) }
 }
 
 /** A backfill in progress: the remaining range of past times that a schedule runs for, one at a time. */
