@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
 import { nextTurn } from '../../../test/support/runtime/wait.ts'
-import { nodeFileSystem } from './node-file-system.ts'
+import { confinedFileSystem, nodeFileSystem } from './node-file-system.ts'
 
 const directory = testDirectory()
 
@@ -86,4 +86,12 @@ it('counts disk space in fragments if the preferred transfer size is larger, as 
   expect(fragmentBytes).toBeGreaterThanOrEqual(512)
   expect(fragmentBytes).toBeLessThanOrEqual(real.bsize)
   expect(await nodeFileSystem.totalBytes(directory)).toBe(30 * fragmentBytes)
+})
+
+it('accepts a repeated hard link, as NFS can send it, but not the link of another file', async () => {
+  const root = testDirectory()
+  const { link } = confinedFileSystem(root)
+  for (const name of ['a', 'b']) writeFileSync(`${root}/${name}`, 'same')
+  for (let attempt = 0; attempt < 2; attempt++) expect(await link(`${root}/a`, `${root}/c`)).toBe(true)
+  await expect(link(`${root}/b`, `${root}/c`)).rejects.toMatchObject({ kind: 'exists' })
 })

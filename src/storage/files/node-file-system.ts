@@ -298,6 +298,12 @@ async function link(from: string, to: string): Promise<boolean> {
     return true
   } catch (error) {
     if (error instanceof StorageError && /\b(EPERM|ENOTSUP|ENOSYS):/.test(error.message)) return false
+    if (!(error instanceof StorageError) || error.kind !== 'exists') throw error
+    // If a response is lost, an NFS client repeats the request, which then meets its own link: see link(2).
+    const inodeOf = async (path: string) =>
+      // tidy: allow bigint: a file server can use all 64 bits of an inode number
+      (await run<fs.BigIntStats>(path, (done) => fs.lstat(path, { bigint: true }, done))).ino
+    if ((await inodeOf(from)) === (await inodeOf(to))) return true
     throw error
   }
 }
