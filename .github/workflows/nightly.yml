@@ -33,6 +33,11 @@ jobs:
           sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: npm ci --no-audit --no-fund
       - run: MILLRACE_FULL_SIZE=1 npm run test:nightly
+      - name: Run the contract test against MinIO and SeaweedFS
+        run: |
+          "$CONDA/bin/conda" create -q -y -p "$RUNNER_TEMP/stores" --override-channels -c conda-forge minio-server seaweedfs
+          MILLRACE_MINIO="$RUNNER_TEMP/stores/bin/minio" MILLRACE_SEAWEEDFS="$RUNNER_TEMP/stores/bin/weed" \
+            npx vitest run test/interop/object-stores
       - name: Run the soak test, which needs root
         run: sudo env "PATH=$PATH" npx vitest run soak.nightly
       - name: Run the chart on Kubernetes, which needs root

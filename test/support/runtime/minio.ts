@@ -29,6 +29,7 @@ export class Minio {
     const address = `127.0.0.1:${port}`
     const args = ['server', directory, '--address', address, '--console-address', `127.0.0.1:${consolePort}`]
     const environment = {
+      MINIO_UPDATE: 'off',
       MINIO_ROOT_USER: MINIO_LOGIN.AWS_ACCESS_KEY_ID,
       MINIO_ROOT_PASSWORD: MINIO_LOGIN.AWS_SECRET_ACCESS_KEY,
     }
