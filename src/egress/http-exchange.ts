@@ -25,11 +25,15 @@ export class HttpExchange implements Dispatcher.DispatchHandler, PendingRequest 
   readonly #environment: Environment
   readonly #pending: Set<PendingRequest> | undefined
   readonly #needsBody: boolean
-  /** Null until the final status line has arrived and decides the result. */
+  #isDecidedByStatus = false
   #restTimer: Timer | null = null
   readonly #head = new ResponseHead(() => {
-    if (!this.#needsBody && !this.isSettled)
-      this.#restTimer = this.#environment.setTimer(REST_MS_MAX, () => this.#deliverHead())
+    this.#isDecidedByStatus = !this.#needsBody
+    // undici parses first, so a response that arrives in one piece costs no timer.
+    queueMicrotask(() => {
+      if (this.#isDecidedByStatus && !this.isSettled)
+        this.#restTimer = this.#environment.setTimer(REST_MS_MAX, () => this.#deliverHead())
+    })
   })
   #settle: Settle | null = null
   #controller: Dispatcher.DispatchController | null = null
@@ -73,8 +77,8 @@ export class HttpExchange implements Dispatcher.DispatchHandler, PendingRequest 
 
   fail(error: SendErrorCode): void {
     this.#timer.cancel()
-    if (this.#restTimer === null) this.#takeResolver()?.({ error })
-    else this.#deliverHead()
+    if (this.#isDecidedByStatus) this.#deliverHead()
+    else this.#takeResolver()?.({ error })
   }
 
   onRequestStart(controller: Dispatcher.DispatchController): void {

@@ -1,13 +1,18 @@
 import { ByteCollector } from '../base/byte-collector.ts'
 
 const STATUS_LINE = /^HTTP\/\d(?:\.\d)? +([1-9]\d\d)(?:[ \t]|\r?$)/
-const EMPTY_LINE = /^\r?$/
 const PRINTABLE_HEADER = /(?<=\n)([\w-]+):([\t -~]*)\r?\n/g
 /** Limits the status lines and headers of one request's responses, including interim (1xx) responses. */
 const HEAD_BYTES_MAX = 32 * 1024
 const INTERIM_RESPONSES_MAX = 20
+const CR = 0x0d
+const LF = 0x0a
 const SWITCHING_PROTOCOLS = 101
 const FINAL_STATUS_MIN = 200
+
+function isEmptyLine(bytes: Buffer, start: number): boolean {
+  return bytes[bytes[start] === CR ? start + 1 : start] === LF
+}
 
 /**
  * Finds the final status line of one request, and skips interim responses. undici reports a status only after
@@ -39,15 +44,14 @@ export class ResponseHead {
     const { bytes } = this.#received
     for (;;) {
       const start = this.#lineStart
-      const end = bytes.indexOf('\n', start)
+      const end = bytes.indexOf(LF, start)
       if (end < 0 || end >= HEAD_BYTES_MAX) return bytes.length < HEAD_BYTES_MAX ? 'incomplete' : 'invalid'
       this.#lineStart = end + 1
-      const line = bytes.toString('latin1', start, end)
-      if (EMPTY_LINE.test(line)) {
+      if (isEmptyLine(bytes, start)) {
         if (this.status >= FINAL_STATUS_MIN) return bytes.subarray(this.#statusLineStart)
         this.status = 0
       } else if (this.status === 0) {
-        this.status = Number(STATUS_LINE.exec(line)?.[1] ?? 0)
+        this.status = Number(STATUS_LINE.exec(bytes.toString('latin1', start, end))?.[1] ?? 0)
         this.#statusLineStart = start
         if (this.status === 0 || this.status === SWITCHING_PROTOCOLS) return 'invalid'
         if (this.status >= FINAL_STATUS_MIN) this.#onFinalStatus()
