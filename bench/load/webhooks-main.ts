@@ -95,10 +95,10 @@ class Receiver {
   }
 }
 
-function recordOf(tenant: number): { value: Buffer; headers: { key: string; value: Buffer }[] } {
+function recordOf(customer: number): { value: Buffer; headers: { key: string; value: Buffer }[] } {
   const head = `{"sent":${performance.now()},"pad":"`
   const value = Buffer.from(`${head}${'x'.repeat(RECORD_BYTES - head.length - 2)}"}`)
-  return { value, headers: [{ key: 'tenant', value: Buffer.from(String(tenant)) }] }
+  return { value, headers: [{ key: 'customer', value: Buffer.from(String(customer)) }] }
 }
 
 async function putAll(http: number, count: number, bodyOf: (index: number) => object): Promise<void> {
@@ -244,7 +244,7 @@ async function measureFiltered(task: Extract<WebhooksTask, { kind: 'each' }>): P
   await putAll(http, webhooks, (index) => ({
     url: `${url}/${kindOf(index)}${index}`,
     topics: [topic],
-    filter: [{ header: 'tenant', in: [String(index)] }],
+    filter: [{ header: 'customer', in: [String(index)] }],
     timeout_ms: 30_000,
   }))
   const producer = new Producer(await openCluster(bootstrap), { lingerMs: 0 })
