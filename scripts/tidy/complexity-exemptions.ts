@@ -19,7 +19,6 @@ const EXEMPTIONS: readonly string[] = [
   'src/backup/track-deleted-topics.ts',
   'src/base/protobuf.ts',
   'src/broker/api/admin/describe-topic-partitions.ts',
-  'src/broker/archive/folder-index.ts',
   'src/broker/auth/request-checks/group-protocol-checks.ts',
   'src/broker/cluster/leadership/leadership-handover.ts',
   'src/broker/cluster/membership/cluster-join.ts',

@@ -12,17 +12,24 @@ export class BackupDraft {
   /** The finished pack files, sorted by `order`. */
   readonly packs: PackRef[]
   readonly #randomBytes: (count: number) => Buffer
+  readonly #signal: AbortSignal | undefined
   readonly #previous: ReadonlyMap<string, ManifestPartition>
   readonly #partitions: Map<string, ManifestPartition>
   #writer: PackWriter | null = null
   /** The order of the pack that is being written, or else of the next one. */
   #order = 1
 
-  constructor(store: ObjectStore, randomBytes: (count: number) => Buffer, previous: BackupManifest | null) {
+  constructor(
+    store: ObjectStore,
+    randomBytes: (count: number) => Buffer,
+    previous: BackupManifest | null,
+    signal?: AbortSignal,
+  ) {
     const { packs = [], partitions = [] } = previous ?? {}
     this.store = store
     this.packs = [...packs]
     this.#randomBytes = randomBytes
+    this.#signal = signal
     this.#previous = new Map(partitions.map((partition) => [partitionRefKey(partition), partition]))
     this.#partitions = new Map(this.#previous)
     // Never reuse an order: a partition ignores packs below its `packOrderMin`.
@@ -68,7 +75,8 @@ export class BackupDraft {
       checksum,
       lastChecksum: lastChecksumOf(range.bytes),
     })
-    this.#writer ??= new PackWriter(this.store, this.#randomBytes, { kind, order: this.#order, level: 0 })
+    const placement = { kind, order: this.#order, level: 0 }
+    this.#writer ??= new PackWriter(this.store, this.#randomBytes, placement, this.#signal)
     await this.#writer.append(partition, range)
   }
 
@@ -85,7 +93,7 @@ export class BackupDraft {
 
   /** Returns a rewriter that keeps the records of `partitions`. Default: all partitions. */
   rewriter(partitions = [...this.#partitions.values()]): PackRewriter {
-    return new PackRewriter(this.store, this.#randomBytes, partitions)
+    return new PackRewriter(this.store, this.#randomBytes, partitions, this.#signal)
   }
 
   /** Returns whether the previous backup also failed to copy the partition's newest records. */

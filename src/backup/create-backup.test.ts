@@ -159,7 +159,11 @@ describe('incremental backup', () => {
   it('neither adds nor deletes a backup after losing the repository lock', async () => {
     const { source, backups } = await createSource()
     const backup = await backups.take(source)
-    vi.spyOn(backups.store, 'lock').mockResolvedValue({ isHeld: false, release: async () => {} })
+    vi.spyOn(backups.store, 'lock').mockResolvedValue({
+      isHeld: true,
+      confirm: async () => false,
+      release: async () => {},
+    })
     await expect(backups.take(source)).rejects.toThrow('lost the lock')
     await expect(backups.repository.delete([backup], () => false)).rejects.toThrow('lost the lock')
     expect(await backups.repository.latest()).toEqual(backup)

@@ -56,6 +56,8 @@ interface BackupOptions {
    * contains only the records copied from them earlier.
    */
   readonly isPartial: boolean
+  /** Aborts the running upload, and fails the backup unless only its commit is left. */
+  readonly signal?: AbortSignal
   readonly onProgress?: (progress: BackupProgress) => void
   /** Called after the commit, with the notice for the brokers. */
   readonly onCommitted?: (report: Omit<BackupReport, 'intervalMs'>) => Promise<void>
@@ -90,12 +92,17 @@ class BackupRun {
   readonly #progress = { doneOffsetCount: 0, totalOffsetCount: 0, newBytes: 0 }
 
   constructor(options: BackupOptions, previous: BackupManifest | null, excluded: ReadonlySet<string>) {
-    const { repository, environment } = options
+    const { repository, environment, signal } = options
     this.#options = options
     this.#previous = previous
     this.#excluded = excluded
     this.#throttle = new RateThrottle(environment, options.bytesPerSecond ?? Number.POSITIVE_INFINITY, 0)
-    this.#draft = new BackupDraft(repository.store, (count) => environment.randomBytes(count), previous)
+    this.#draft = new BackupDraft(
+      repository.store,
+      (count) => environment.randomBytes(count),
+      previous,
+      signal,
+    )
   }
 
   async run(): Promise<BackupManifest> {
@@ -114,7 +121,7 @@ class BackupRun {
     if (backup.packs.some((pack) => !this.#draft.packs.includes(pack)))
       await this.#checkPacksExist(backup.packs)
     await throwIfPromoted(repository.store)
-    if (!lock.isHeld) throw repository.lostLockError()
+    if (!(await lock.confirm())) throw repository.lostLockError()
     await repository.commit(backup)
     // A promotion writes its object and then reads the newest manifest. This is the opposite order, so a
     // backup that succeeds is never missing from a promoted cluster.
@@ -316,7 +323,8 @@ class BackupRun {
       this.#progress.newBytes += range.bytes.length
       yield range
       this.#throttle.charge(range.bytes.length)
-      await this.#throttle.wait()
+      await this.#throttle.wait(this.#options.signal)
+      this.#options.signal?.throwIfAborted()
     }
     if (offset < to) yield { bytes: Buffer.alloc(0), from: offset, to }
   }

@@ -53,7 +53,7 @@ export async function scanArchive(
   }
   // A directory that was unmounted meanwhile has listed nothing.
   await archive.identify(archiveId)
-  return folders.sort((a, b) => a.builtMs - b.builtMs)
+  return folders.sort((a, b) => a.builtMs - b.builtMs || (a.path < b.path ? -1 : 1))
 }
 
 /** Lists a folder that no backup describes. @throws StoreError */
@@ -68,14 +68,16 @@ export async function openFolder({ topic, archive }: ReadOptions, folder: Scanne
 
 /** Resolves to the first and the last object with records in each folder of a cluster, by path. */
 async function listFolders(archive: ArchiveStore, clusterId: string) {
-  const bounds = new Map<string, { readonly first: ObjectLocation; last: ObjectLocation }>()
+  const bounds = new Map<string, { first: ObjectLocation; last: ObjectLocation }>()
   for await (const page of archive.scan(`${clusterId}/`))
     for (const { key, byteLength } of page) {
       const path = key.slice(0, key.lastIndexOf('/') + 1)
       const name = parseObjectKey(path, key)
       if (name === null || byteLength === SEAL.length) continue
       const object = { key, firstOffset: name.firstOffset }
-      getOrCreate(bounds, path, () => ({ first: object, last: object })).last = object
+      const bound = getOrCreate(bounds, path, () => ({ first: object, last: object }))
+      if (key < bound.first.key) bound.first = object
+      if (key > bound.last.key) bound.last = object
     }
   return bounds
 }

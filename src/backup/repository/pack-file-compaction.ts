@@ -103,12 +103,19 @@ export class PackRewriter {
   readonly #store: ObjectStore
   readonly #randomBytes: (count: number) => Buffer
   readonly #partitions: readonly ManifestPartition[]
+  readonly #signal: AbortSignal | undefined
 
   /**
    * Creates a rewriter of backup pack files. `partitions` must include every partition whose records are to
    * be retained.
    */
-  constructor(store: ObjectStore, randomBytes: (count: number) => Buffer, partitions: ManifestPartition[]) {
+  constructor(
+    store: ObjectStore,
+    randomBytes: (count: number) => Buffer,
+    partitions: ManifestPartition[],
+    signal?: AbortSignal,
+  ) {
+    this.#signal = signal
     this.#store = store
     this.#randomBytes = randomBytes
     this.#partitions = partitions
@@ -188,7 +195,7 @@ export class PackRewriter {
     const inputs = sources.flat().sort((a, b) => comparePartitionRefs(a.extent, b.extent))
     if (inputs.length === 0) return []
     const { kind, order } = packs.at(-1)!
-    const writer = new PackWriter(store, this.#randomBytes, { kind, order, level })
+    const writer = new PackWriter(store, this.#randomBytes, { kind, order, level }, this.#signal)
     try {
       for (const { extent, owner, reader } of inputs) {
         const ranges = replacementOf(extent) ?? [trimRange(await reader.readRange(extent), owner.startOffset)]

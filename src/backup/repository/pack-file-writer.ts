@@ -134,10 +134,15 @@ export class PackWriter {
     checksum: number
   } | null = null
 
-  constructor(store: ObjectStore, randomBytes: (count: number) => Buffer, placement: PackPlacement) {
+  constructor(
+    store: ObjectStore,
+    randomBytes: (count: number) => Buffer,
+    placement: PackPlacement,
+    signal?: AbortSignal,
+  ) {
     this.#name = randomBytes(NAME_BYTES).toString('hex')
     this.#placement = placement
-    this.#upload = store.put(`${PACKS_PREFIX}${this.#name}`, this.#channel)
+    this.#upload = store.put(`${PACKS_PREFIX}${this.#name}`, this.#channel, signal)
     // An upload error surfaces in `write` or `finish`.
     this.#upload.catch((error: unknown) => this.#channel.fail(error))
   }

@@ -223,9 +223,12 @@ export class Repository {
    * deletes. An erasure request is deleted last, once no backup has its records. Returns the total size of the
    * deleted packs in bytes.
    */
-  async delete(headers: readonly ManifestHeader[], isLockHeld: () => boolean): Promise<number> {
+  async delete(
+    headers: readonly ManifestHeader[],
+    isLockHeld: () => boolean | Promise<boolean>,
+  ): Promise<number> {
     const deleteObject = async (key: string): Promise<void> => {
-      if (!isLockHeld()) throw this.lostLockError()
+      if (!(await isLockHeld())) throw this.lostLockError()
       await this.store.delete(key)
     }
     const deleted = new Set(headers.map(({ sequence }) => manifestKey(sequence)))

@@ -4,9 +4,10 @@ import { uuidFromRandom, uuidToString } from '../../base/uuid.ts'
 import { readMetaProperties } from '../../storage/directory/directory-identity.ts'
 import { readFileIfExists, replaceFileAtomically } from '../../storage/files/file-system.ts'
 import { isStorageError, StorageError } from '../../storage/files/storage-error.ts'
-import { isStoreError, StoreError } from '../../storage/objects/object-store.ts'
+import { isStoreError, StoreError, UnsupportedStoreError } from '../../storage/objects/object-store.ts'
 import type { BackupManifest, ManifestHeader } from '../repository/manifest.ts'
 import { claimPromotion, PromotedError, readPromotion, throwIfPromoted } from '../repository/promotion.ts'
+import { RejectionTimer } from '../repository/rejection-timer.ts'
 import type { Repository } from '../repository/repository.ts'
 import {
   beginRestore,
@@ -43,6 +44,8 @@ interface FollowOptions extends RestoreTarget {
     error: StoreError | null,
     lagMs: number | null,
   ) => Promise<void>
+  /** Called if a new standby may not write to the repository, as a promotion must. */
+  readonly onReadOnly?: (error: StoreError) => void
   /** Called twice per second, also during a long copy. */
   readonly onStatus?: (status: StandbyStatus) => Promise<void>
 }
@@ -64,6 +67,7 @@ async function readText({ fileSystem, path }: RestoreTarget, name: string): Prom
 /**
  * Applies each new backup to a standby's data directory, until `signal` aborts or a promotion takes the
  * directory over. Retries after repository errors, once the directory exists.
+ * @throws StoreError `rejected` if the repository keeps rejecting requests
  * @throws PromotedError if another standby was promoted
  * @throws StorageError if the directory is neither empty nor a standby, or cannot be written
  */
@@ -74,7 +78,13 @@ export async function followRepository(options: FollowOptions): Promise<'stopped
   if ((await readProgress(fileSystem, path))?.isStandby !== true) {
     repository = await options.openRepository()
     await throwIfPromoted(repository.store)
-    await beginRestore({ ...options, store: repository.store, backup: await newestBackup(repository) }, true)
+    const backup = await newestBackup(repository)
+    await repository.store.probe().catch((error: unknown) => {
+      // An operator can withhold the permission to write until a failover.
+      if (error instanceof UnsupportedStoreError || !isStoreError(error, 'rejected')) throw error
+      options.onReadOnly?.(error)
+    })
+    await beginRestore({ ...options, store: repository.store, backup }, true)
   } else if (await isPromoted()) return 'promoted'
   let applied: BackupManifest | null = null
   const lag = new StandbyLag()
@@ -103,12 +113,14 @@ export async function followRepository(options: FollowOptions): Promise<'stopped
     signal.throwIfAborted()
     options.onProgress?.(doneBytes)
   }
+  const rejections = new RejectionTimer()
   const follow = async (restore: Restore) => {
     for (let nextPollMs = 0; !signal.aborted; await sleep(environment, HANDOVER_INTERVAL_MS, signal)) {
       if (await isPromoted()) return 'promoted'
       if (environment.monotonicMs() < nextPollMs) continue
       nextPollMs = environment.monotonicMs() + POLL_INTERVAL_MS
       const error = await poll(restore)
+      if (rejections.isFinal(error, environment.monotonicMs())) throw error
       await onPoll(applied, error, lag.status.lagMs)
     }
     return 'stopped'
@@ -253,6 +265,8 @@ async function startPromotion(options: PromoteOptions, applied: ManifestHeader):
     await markStarted('drill')
     return reserveId()
   }
+  // A reserved ID would prevent a drill.
+  await store.probe()
   await reserveId()
   await claimPromotion(store, { oldClusterId: applied.clusterId, newClusterId }, environment)
   await markStarted('real')

@@ -21,7 +21,7 @@ import {
 } from './archive-state.ts'
 import type { ArchiveStore } from './archive-store.ts'
 import { removeObsoleteErasures } from './archived-erasures.ts'
-import { endOffsetOf, parseObjectKey, SEAL } from './folder-index.ts'
+import { endOffsetOf, listFolder, SEAL } from './folder-index.ts'
 
 const CONCURRENT_DELETIONS = 8
 
@@ -119,14 +119,9 @@ async function removeObjects(store: ArchiveStore, { path }: ArchiveFolder, offse
   }
   /** The objects with the highest first offset so far. Only their headers show where they end. */
   const newest: ObjectLocation[] = []
-  for await (const page of store.scan(path)) {
+  for await (const page of listFolder(store, path, offset + 1)) {
     const expired: ObjectLocation[] = []
-    let isPastOffset = false
-    for (const { key, byteLength } of page) {
-      const firstOffset = parseObjectKey(path, key)?.firstOffset
-      if (firstOffset === undefined) continue
-      isPastOffset = firstOffset > offset
-      if (isPastOffset) break
+    for (const { key, byteLength, firstOffset } of page) {
       // A seal can lie within an object, so it is no successor.
       if (firstOffset !== newest[0]?.firstOffset && byteLength !== SEAL.length)
         expired.push(...newest.splice(0))
@@ -134,7 +129,6 @@ async function removeObjects(store: ArchiveStore, { path }: ArchiveFolder, offse
     }
     for (const chunk of chunksOf(expired, CONCURRENT_DELETIONS))
       await Promise.all(chunk.map((object) => remove(object, true)))
-    if (isPastOffset) break
   }
   for (const object of newest) if (object.firstOffset < offset) await remove(object, false)
 }

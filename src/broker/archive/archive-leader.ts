@@ -365,7 +365,6 @@ export class ArchiveLeader {
     const { store, bufferPool } = this.#context
     const location = folder.next
     const archiveId = this.#state!.archiveId!
-    await store.checkConditionalWrites(archiveId)
     const buffers: Buffer[] = []
     const allocate = (byteLength: number) => {
       buffers.push(bufferPool.acquire(byteLength))

@@ -41,14 +41,13 @@ interface RequestCounts {
 export class ArchiveStore {
   readonly url: string
   readonly requests: Readonly<Record<Operation, RequestCounts>>
+  readonly environment: Environment
   readonly #plain: MeteredStore
   readonly #key: Buffer | null
-  readonly #environment: Environment
   readonly #clusterId: () => string | null
   #store: ObjectStore
   #dataKey: Buffer | null = null
   #isIdentified = false
-  #hasConditionalWrites = false
 
   /**
    * @param key The operator's encryption key, or null for an archive that is not encrypted.
@@ -66,7 +65,7 @@ export class ArchiveStore {
     this.#store = this.#plain
     this.requests = this.#plain.requests
     this.#key = key
-    this.#environment = environment
+    this.environment = environment
   }
 
   /**
@@ -76,7 +75,7 @@ export class ArchiveStore {
   async identify(expectedId: string | null, mayCreate = expectedId === null): Promise<string> {
     try {
       const store = this.#isIdentified ? this.#store : await this.#unlock(mayCreate)
-      const newId = () => this.#environment.randomBytes(ID_BYTES).toString('hex')
+      const newId = () => this.environment.randomBytes(ID_BYTES).toString('hex')
       const id = mayCreate ? await claim(store, IDENTITY_KEY, newId()) : await readText(store, IDENTITY_KEY)
       if (id === null) throw this.#otherArchiveError(`it has no object ${IDENTITY_KEY}`)
       if (expectedId !== null && id !== expectedId)
@@ -98,7 +97,7 @@ export class ArchiveStore {
   async #unlock(mayCreate: boolean): Promise<ObjectStore> {
     const store = this.#plain
     const key = this.#key
-    const randomBytes = (count: number) => this.#environment.randomBytes(count)
+    const randomBytes = (count: number) => this.environment.randomBytes(count)
     if ((await listWrappedKeys(store)).length === 0) {
       if (key === null) return store
       if ((await store.get(IDENTITY_KEY, 0, 1).catch(nullIfObjectMissing)) === null) {
@@ -116,16 +115,12 @@ export class ArchiveStore {
       if (this.#dataKey !== null && isStoreError(error, 'rejected')) return this.#dataKey
       throw error
     })
-    return new EncryptedStore(store, this.#dataKey, randomBytes, this.#environment)
+    return new EncryptedStore(store, this.#dataKey, randomBytes, this.environment)
   }
 
-  /** Checks once that the store rejects a second write to one key. Otherwise two leaders could replace records. */
-  async checkConditionalWrites(archiveId: string): Promise<void> {
-    if (this.#hasConditionalWrites) return
-    await this.identify(archiveId)
-    if (await putIfAbsent(this.#store, IDENTITY_KEY, Buffer.from(archiveId)))
-      throw new StoreError('rejected', `${this.url} cannot be an archive: it does not support If-None-Match`)
-    this.#hasConditionalWrites = true
+  /** Rejects a store without conditional writes, in which two leaders could replace records. See `ObjectStore.probe`. */
+  probe(): Promise<void> {
+    return this.#plain.probe()
   }
 
   /** Resolves to false if the key is in use. */
@@ -235,7 +230,7 @@ class MeteredStore implements ObjectStore {
     delete: { count: 0, failures: 0, bytes: 0 },
   }
   readonly lock: ObjectStore['lock']
-  readonly probe: ObjectStore['probe'] = (signal) => this.#store.probe(signal)
+  readonly probe = () => this.#request('put', '', (signal) => this.#store.probe(signal))
   readonly listUploads: ObjectStore['listUploads'] = (prefix) => this.#store.listUploads(prefix)
   readonly #store: ObjectStore
   readonly #environment: Environment

@@ -115,7 +115,7 @@ export class Archive {
       // A broker that starts before the controller has no problem with its archive.
       if (!(await metadata.barrier.pass())) return
       const id = await identifyArchive(this.context)
-      await store.checkConditionalWrites(id)
+      await store.probe()
       await store.requireOwner(`${metadata.image.clusterId}/`)
       this.#openedId = id
       this.#openError = null

@@ -1,3 +1,4 @@
+import { getOrCreate } from '../../base/collections.ts'
 import { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
 import { ERASURES_PREFIX } from '../../storage/erasure/erasure-objects.ts'
 import { isStoreError } from '../../storage/objects/object-store.ts'
@@ -21,7 +22,7 @@ import { PartitionIndex } from './partition-index.ts'
 /** Blocks are downloaded one at a time, so that a check holds one in memory. */
 const CONCURRENT_HEADERS = 8
 const OWN_OBJECT = new RegExp(
-  `^(${IDENTITY_KEY}|keys/[0-9a-f-]+|[\\w-]+/(${ADOPTER_NAME}|${ERASURES_PREFIX}[0-9a-f]+))$`,
+  `^(${IDENTITY_KEY}|(keys|probes)/[0-9a-f-]+|[\\w-]+/(${ADOPTER_NAME}|${ERASURES_PREFIX}[0-9a-f]+))$`,
 )
 
 /** The offsets `[startOffset, endOffset)` of a partition, which cannot be read from the archive or have erased records. */
@@ -224,20 +225,19 @@ export async function* findUnaccountedObjects(
     return paths.has(path) ? null : path
   }
   addFolders(await currentMetadata())
-  let group = null as UnaccountedObjects | null
+  const groups = new Map<string, UnaccountedObjects>()
   for await (const page of store.scan('')) {
     // A folder is in the metadata before its first upload.
     if (page.some(({ key }) => unaccountedPrefixOf(key) !== null)) addFolders(await currentMetadata())
     for (const { key, byteLength } of page) {
       const prefix = unaccountedPrefixOf(key)
       if (prefix === null) continue
-      if (group?.prefix !== prefix) {
-        if (group !== null) yield group
-        group = { prefix, objects: 0, bytes: 0 }
-      }
+      const group = getOrCreate(groups, prefix, () => ({ prefix, objects: 0, bytes: 0 }))
       group.objects++
       group.bytes += byteLength
+      // A folder can continue on any later page, but single objects must not pile up in memory.
+      if (!prefix.endsWith('/') && groups.delete(prefix)) yield group
     }
   }
-  if (group !== null) yield group
+  for (const prefix of [...groups.keys()].sort()) yield groups.get(prefix)!
 }

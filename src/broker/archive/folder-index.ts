@@ -1,8 +1,10 @@
-import { partitionPoint } from '../../base/collections.ts'
+import { chunksOf, partitionPoint } from '../../base/collections.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
 import { formatFileOffset } from '../../storage/files/file-names.ts'
-import { isStoreError, type ObjectStore, StoreError } from '../../storage/objects/object-store.ts'
+import { isStoreError } from '../../storage/objects/object-store.ts'
 import { nullIfDamaged, type ObjectHeader, type ObjectLocation, readHeader } from './archive-object.ts'
 import type { ArchiveFolder } from './archive-state.ts'
+import type { ArchiveStore } from './archive-store.ts'
 
 /**
  * An object's name is `FIRST_OFFSET.TIMESTAMP`, with the timestamp of the previous object. Every leader thus chooses
@@ -12,6 +14,7 @@ const OBJECT_NAME = /^(\d{20})\.(0|[1-9]\d{0,15})$/
 
 /** How many objects before a DeleteRecords are checked for overlaps. Each deposed leader can add one. */
 const OVERLAPS_MAX = 4
+const PAGE_OBJECTS_MAX = 1_000
 
 /** The content of an object that only occupies a name, so that a late upload fails. No object with records is that short. */
 export const SEAL = Buffer.from('sealed\n')
@@ -24,7 +27,7 @@ export interface ArchivedObject extends ObjectLocation {
   readonly byteLength: number
 }
 
-type Source = Pick<ObjectStore, 'url' | 'get' | 'scan'>
+type Source = Pick<ArchiveStore, 'url' | 'get' | 'scan' | 'environment'>
 
 export function objectKey(path: string, firstOffset: number, previousTimestampMs: number): string {
   return `${path}${formatFileOffset(firstOffset)}.${previousTimestampMs}`
@@ -35,6 +38,34 @@ export function parseObjectKey(path: string, key: string) {
   const [, firstOffset, timestampMs] = OBJECT_NAME.exec(key.slice(path.length))?.map(Number) ?? []
   const isValid = Number.isSafeInteger(firstOffset) && Number.isSafeInteger(timestampMs)
   return isValid ? { firstOffset: firstOffset!, previousTimestampMs: timestampMs! } : null
+}
+
+/**
+ * Yields the objects of a folder that start below `endOffset`, in the order of their keys. A store can list them in any
+ * order, so this first reads the whole listing. It holds only the numbers of each object, not its key.
+ */
+export async function* listFolder(store: Source, path: string, endOffset = Number.POSITIVE_INFINITY) {
+  const offsets: number[] = []
+  const timestamps: number[] = []
+  const byteLengths: number[] = []
+  for await (const page of store.scan(path))
+    for (const { key, byteLength } of page) {
+      const name = parseObjectKey(path, key)
+      if (name === null || name.firstOffset >= endOffset) continue
+      offsets.push(name.firstOffset)
+      timestamps.push(name.previousTimestampMs)
+      byteLengths.push(byteLength)
+    }
+  const compare = (a: number, b: number) =>
+    offsets[a]! - offsets[b]! || (`${timestamps[a]}` < `${timestamps[b]}` ? -1 : 1)
+  const timeSlice = new TimeSlice(store.environment)
+  for (const chunk of chunksOf(offsets.map((_, index) => index).sort(compare), PAGE_OBJECTS_MAX))
+    yield await timeSlice.map(chunk, (index) => ({
+      key: objectKey(path, offsets[index]!, timestamps[index]!),
+      firstOffset: offsets[index]!,
+      previousTimestampMs: timestamps[index]!,
+      byteLength: byteLengths[index]!,
+    }))
 }
 
 /** Returns the cluster, the topic ID and the partition in the key of an object, or in the path of its folder. */
@@ -103,33 +134,20 @@ export class FolderIndex {
   }
 
   /** Ignores the names from `endOffset` on. After a DeleteRecords, they lack the timestamp of the previous object. */
-  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   async #list(store: Source, endOffset: number): Promise<void> {
-    for await (const page of store.scan(this.path))
-      for (const { key, byteLength } of page) {
-        const name = parseObjectKey(this.path, key)
-        if (name === null) continue
-        if (name.firstOffset >= endOffset) return
+    for await (const page of listFolder(store, this.path, endOffset))
+      for (const { key, byteLength, firstOffset, previousTimestampMs } of page) {
         if (byteLength === SEAL.length) {
           this.sealedKeys.add(key)
           continue
         }
-        const lastOffset = this.#firstOffsets.at(-1) ?? -1
-        if (name.firstOffset < lastOffset)
-          throw new StoreError(
-            'rejected',
-            `${store.url} does not list its objects in the order of their keys`,
-          )
         // A deposed leader has finished an upload late. The object with more offsets has all records of the other.
-        if (name.firstOffset === lastOffset) {
-          if (
-            (await endOffsetOf(store, { key, firstOffset: lastOffset })) <=
-            (await endOffsetOf(store, this.next))
-          )
-            continue
+        if (firstOffset === this.#firstOffsets.at(-1)) {
+          const end = await endOffsetOf(store, { key, firstOffset })
+          if (end <= (await endOffsetOf(store, this.next))) continue
           for (const list of [this.#firstOffsets, this.#previousTimestamps, this.#byteLengths]) list.pop()
         }
-        this.#addName(name.firstOffset, name.previousTimestampMs)
+        this.#addName(firstOffset, previousTimestampMs)
         this.#byteLengths.push(byteLength)
       }
   }

@@ -14,7 +14,7 @@ import {
 } from '../archive/archive-state.ts'
 import { archiveErasure } from '../archive/archived-erasures.ts'
 import { eraseObject, lineageObjects } from '../archive/erase-object.ts'
-import { FolderIndex, SEAL } from '../archive/folder-index.ts'
+import { FolderIndex, listFolder, SEAL } from '../archive/folder-index.ts'
 import { partitionOfState } from '../metadata/archive-entry.ts'
 import { UNLISTED_ERASED } from '../metadata/erasure-entry.ts'
 import {
@@ -102,7 +102,7 @@ export class StatePass {
     const end = this.#endOf(folder)
     const walk = new FolderWalk(folder, end, this.#state.startOffset, this.#endOffset, this.#position)
     const recordsOf = (header: ObjectHeader) => this.#recordsOf(end, header)
-    for await (const page of archive.store.scan(folder.path))
+    for await (const page of listFolder(archive.store, folder.path))
       for (const { key, byteLength } of page) {
         const step = walk.onListed(key, byteLength, this.#startOffset)
         await this.#failOrSeal(folder, step)

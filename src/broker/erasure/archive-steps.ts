@@ -95,13 +95,10 @@ export class FolderWalk {
     this.#coveredEnd = position.lastKey.startsWith(folder.path) ? position.endOffset : folder.startOffset
   }
 
-  /**
-   * @param startOffset The partition's current start offset. The objects below it may be missing.
-   * @throws Error if the store does not list its keys in order
-   */
+  /** @param startOffset The partition's current start offset. The objects below it may be missing. */
   onListed(key: string, byteLength: number, startOffset: number): FolderStep {
     assert(this.#listedKey !== null, 'an archive pass must not continue a folder after its end or a gap')
-    precondition(key > this.#listedKey, 'the archive does not list its objects in the order of their keys')
+    precondition(key > this.#listedKey, 'an archive pass must visit objects in the order of their keys')
     this.#listedKey = key
     this.#expected.delete(key)
     const firstOffset = parseObjectKey(this.#folder.path, key)?.firstOffset

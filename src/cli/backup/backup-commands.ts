@@ -46,6 +46,7 @@ import {
 import { addBackupRotateKeyCommand } from './rotate-key-command.ts'
 import { addBackupScheduleCommand } from './schedule-command.ts'
 import { addStandbyCommands } from './standby-commands.ts'
+import { abortUploads, countUploads } from './unfinished-uploads.ts'
 
 interface CreateOptions extends BackupOptions {
   readonly wait: number
@@ -61,7 +62,14 @@ async function backupCreate(
   const backup = await withStore(io, location, options, async (store) => {
     const lock = await lockStore(io, store, wait)
     const progress = new ProgressBar(io, 'backup')
+    const interrupted = new AbortController()
+    // A second signal ends the process, even if the store does not respond.
+    const stopListening = io.onInterrupt(() => {
+      stopListening()
+      interrupted.abort()
+    })
     try {
+      await abortUploads(io, store)
       const repository = await openRepository(io, store, options, true)
       return await createBackup({
         repository,
@@ -70,13 +78,16 @@ async function backupCreate(
         bytesPerSecond: rate ?? null,
         source: createBackupSource(io, cluster, options),
         isPartial: partial,
+        signal: interrupted.signal,
         onCommitted: (report) => sendBackupReport(io, options, { ...report, intervalMs: null }),
         onProgress: ({ doneOffsetCount, totalOffsetCount, newBytes }) =>
           progress.update(doneOffsetCount, totalOffsetCount, formatBytes(newBytes)),
       })
     } catch (error) {
-      throw error instanceof PromotedError ? await fenceReplacedCluster(io, options, error) : error
+      if (error instanceof PromotedError) throw await fenceReplacedCluster(io, options, error)
+      throw interrupted.signal.aborted ? new CliError('the backup was interrupted') : error
     } finally {
+      stopListening()
       progress.clear()
       await lock.release()
     }
@@ -125,6 +136,7 @@ async function backupVerify(
     const result = await verifyRepository(repository, quick, (doneBytes, totalBytes) =>
       progress.update(doneBytes, totalBytes, formatBytes(doneBytes)),
     ).finally(() => progress.clear())
+    await countUploads(io, repository.store)
     const headers = result.errors.length === 0 ? await repository.listHeaders() : []
     const archive = await reportArchiveReferences(io, repository, headers, options)
     // Older backups lose their archived records by design, after remote.delete.delay.ms.
@@ -166,8 +178,12 @@ async function backupPrune(
       throw new CliError(`no backup found in ${location}`, EXIT_NOT_FOUND)
     const lock = await lockStore(io, repository.store, 0)
     try {
+      if (!dryRun) await abortUploads(io, repository.store)
       const plan = await planPrune(repository, policy, io.environment.wallMs())
-      return { ...plan, byteLength: dryRun ? null : await repository.delete(plan.expired, () => lock.isHeld) }
+      return {
+        ...plan,
+        byteLength: dryRun ? null : await repository.delete(plan.expired, () => lock.confirm()),
+      }
     } finally {
       await lock.release()
     }

@@ -13,6 +13,7 @@ import {
   retentionPolicyFromOptions,
   withRetentionOptions,
 } from './retention-options.ts'
+import { countUploads } from './unfinished-uploads.ts'
 
 interface ErasuresOptions extends RepositoryAccessOptions, RetentionOptions {
   readonly id?: string
@@ -25,11 +26,16 @@ async function backupErasures(
   location: string,
   options: ErasuresOptions,
 ): Promise<void> {
-  const [newest, headers] = await withRepository(
+  const [uploadCount, newest, headers] = await withRepository(
     io,
     location,
     options,
-    async (repository) => [await repository.latest(), await repository.listHeaders()] as const,
+    async (repository) =>
+      [
+        await countUploads(io, repository.store),
+        await repository.latest(),
+        await repository.listHeaders(),
+      ] as const,
   )
   if (newest === null) throw new CliError(`no backup found in ${location}`, EXIT_NOT_FOUND)
   const standby = options.standby === undefined ? null : await readProgress(nodeFileSystem, options.standby)
@@ -52,7 +58,8 @@ async function backupErasures(
       id,
       newBackups: cleanFrom === null ? 'pending' : 'done',
       firstCleanBackup: cleanFrom,
-      olderBackups: older.length,
+      // An unfinished upload belongs to a backup of unknown age.
+      olderBackups: older.length + (uploadCount ?? 0) || uploadCount,
       olderBackupsExpireAt: expiryMs === null ? null : new Date(expiryMs).toJSON(),
       standby: standby === null ? 'unknown' : isStandbyDone ? 'done' : 'pending',
     }
@@ -63,10 +70,10 @@ async function backupErasures(
     columns: [
       { title: 'ID', name: true, value: (row) => row.id },
       { title: 'NEW BACKUPS', value: (row) => row.newBackups },
-      { title: 'OLDER BACKUPS', numeric: true, value: (row) => row.olderBackups },
+      { title: 'OLDER BACKUPS', numeric: true, value: (row) => row.olderBackups ?? 'unknown' },
       {
         title: 'EXPIRE',
-        value: (row) => row.olderBackupsExpireAt ?? (row.olderBackups > 0 ? 'unknown' : ''),
+        value: (row) => row.olderBackupsExpireAt ?? (row.olderBackups === 0 ? '' : 'unknown'),
       },
       { title: 'STANDBY', value: (row) => row.standby },
     ],
@@ -85,7 +92,7 @@ export function addBackupErasuresCommand(backup: CliCommand): void {
     )
     .localAction(backupErasures)
     .details(
-      'OLDER BACKUPS can still hold the records, but a restore removes them. Pass the --keep options with which you prune, to see when the last one expires. The date assumes that backups and pruning continue. Nothing is deleted.',
+      'OLDER BACKUPS can still hold the records, but a restore removes them. The number includes unfinished uploads, and is unknown if those cannot be listed. Pass the --keep options with which you prune, to see when the last one expires. The date assumes that backups and pruning continue. Nothing is deleted.',
     )
     .examples('millrace backup erasures /mnt/backups/orders --keep-daily 30 --standby /var/lib/millrace')
 }

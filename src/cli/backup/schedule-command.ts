@@ -2,6 +2,7 @@ import { createBackup } from '../../backup/create-backup.ts'
 import { planPrune } from '../../backup/prune.ts'
 import type { BackupManifest } from '../../backup/repository/manifest.ts'
 import { PromotedError, throwIfPromoted } from '../../backup/repository/promotion.ts'
+import { RejectionTimer } from '../../backup/repository/rejection-timer.ts'
 import type { Repository } from '../../backup/repository/repository.ts'
 import type { BackupRetentionPolicy } from '../../backup/retention.ts'
 import { backoffMs } from '../../base/backoff.ts'
@@ -41,6 +42,7 @@ import {
   retentionPolicyFromOptions,
   withRetentionOptions,
 } from './retention-options.ts'
+import { abortUploads } from './unfinished-uploads.ts'
 
 interface BackupScheduleOptions extends BackupOptions, RetentionOptions {
   readonly every: number
@@ -84,6 +86,7 @@ class BackupScheduler {
   #lastBackupMs: number | null = null
   #failureCount = 0
   #hasSucceeded = false
+  readonly #rejections = new RejectionTimer()
   #lastPruneMs = Number.NEGATIVE_INFINITY
   #unprunedCount = 0
   /** The IDs of the deleted topics for which the last prune has kept a backup. Each is logged once. */
@@ -148,7 +151,8 @@ class BackupScheduler {
 
   /**
    * Attempts one backup. Returns the time in ms from the start of this attempt to the next.
-   * @throws CliError or ClientError on a permanent error before the first successful backup
+   * @throws CliError or ClientError on a permanent error before the first successful backup, and
+   * afterwards if the repository keeps rejecting requests
    */
   async #attemptBackup(): Promise<number> {
     const { environment } = this.#io
@@ -158,6 +162,7 @@ class BackupScheduler {
       this.#lastBackupMs = backup.takenAtMs
       this.#hasSucceeded = true
       this.#failureCount = 0
+      this.#rejections.reset()
       await reportBackup(this.#io, this.#output, backup)
       const isPruneDue = environment.monotonicMs() - this.#lastPruneMs >= PRUNE_INTERVAL_MS
       if (++this.#unprunedCount >= UNPRUNED_BACKUPS_MAX || isPruneDue) await this.#prune(repository)
@@ -168,11 +173,13 @@ class BackupScheduler {
         this.#ended.abort()
         return 0
       }
+      if (this.#interrupted.aborted) return 0
       // The repository may have been emptied or replaced.
       if (caught instanceof StoreError && caught.kind !== 'unavailable') this.#repository = null
       const error = translateBackupError(caught)
       if (!(error instanceof CliError || error instanceof ClientError)) throw error
-      if (!this.#hasSucceeded && isPermanentError(error)) throw error
+      const isFinal = this.#rejections.isFinal(caught, environment.monotonicMs())
+      if (isFinal || (!this.#hasSucceeded && isPermanentError(error))) throw error
       const pauseMs = backoffMs(this.#failureCount, RETRY_DELAY_MS, RETRY_DELAY_MS_MAX)
       this.#failureCount++
       this.#io.log(
@@ -214,6 +221,7 @@ class BackupScheduler {
         source: createBackupSource(this.#io, cluster, this.#options),
         bytesPerSecond: rate ?? null,
         isPartial: partial,
+        signal: this.#interrupted,
         onCommitted: (report) => sendBackupReport(this.#io, this.#options, { ...report, intervalMs: every }),
       })
     } finally {
@@ -222,15 +230,16 @@ class BackupScheduler {
   }
 
   async #prune(repository: Repository): Promise<void> {
+    await abortUploads(this.#io, this.#store)
     try {
       const { expired, keptFor } = await planPrune(repository, this.#policy, this.#io.environment.wallMs())
       for (const line of formatKeptBackups(keptFor.filter(({ topicId }) => !this.#keptFor.has(topicId))))
         this.#io.log(line)
       this.#keptFor = new Set(keptFor.map(({ topicId }) => topicId))
-      await repository.delete(expired, () => this.#lock!.isHeld)
+      await repository.delete(expired, () => this.#lock!.confirm())
     } catch (error) {
-      // The new backup is valid even if pruning finds corruption, so the schedule continues as usual.
-      if (!isStoreError(error, 'corrupt')) throw error
+      // The new backup is valid even if pruning finds corruption or may not delete, so the schedule continues as usual.
+      if (!isStoreError(error, 'corrupt', 'rejected')) throw error
       this.#io.log(`old backups were not pruned: ${error.message}`)
     }
     this.#lastPruneMs = this.#io.environment.monotonicMs()
@@ -275,7 +284,7 @@ export function addBackupScheduleCommand(backup: CliCommand): void {
     .addOption(rateOption())
     .localAction(backupSchedule)
     .details(
-      'Without a --keep option, backup schedule keeps all backups from the last hour, plus 48 hourly, 30 daily and 12 monthly backups. With any policy, it keeps the last backup of a deleted tiered topic for remote.delete.delay.ms. It retries while brokers or the repository are unavailable. If a standby of the repository is promoted, it fences the cluster and exits with code 1.',
+      'Without a --keep option, backup schedule keeps all backups from the last hour, plus 48 hourly, 30 daily and 12 monthly backups. With any policy, it keeps the last backup of a deleted tiered topic for remote.delete.delay.ms. It retries while brokers or the repository are unavailable, and exits with code 2 if the repository rejects its requests for 20 s. If a standby of the repository is promoted, it fences the cluster and exits with code 1.',
     )
     .examples(
       'millrace backup schedule /mnt/backups/orders',

@@ -123,6 +123,8 @@ export async function followBackups(
       nodeId,
       onPoll,
       signal: interruptSignal(),
+      onReadOnly: ({ message }) =>
+        io.log(`a promotion needs permission to write to the repository: ${message}`),
       onStatus: ({ lagMs }) => writeMetrics(lagMs),
       openRepository: () => openRepository(io, store, options, false),
       onProgress: (doneBytes) => progress.update(doneBytes, null, formatBytes(doneBytes)),

@@ -242,6 +242,7 @@ export class DirectoryStore implements ObjectStore {
           get isHeld() {
             return isHeld
           },
+          confirm: async () => isHeld,
           async release() {
             isHeld = false
             lock.release()

@@ -20,6 +20,11 @@ export interface StoreLock {
    * Whether the lock is guaranteed to be still held. Writes and deletions are safe only while this is true.
    */
   readonly isHeld: boolean
+  /**
+   * Resolves to `isHeld` after a check with the store. Call it before a commit or a deletion, because release 0.1.0
+   * sees no renewals in a bucket, and takes over a lock that is still held.
+   */
+  confirm(): Promise<boolean>
   release(): Promise<void>
 }
 

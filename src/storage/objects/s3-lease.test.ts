@@ -1,12 +1,14 @@
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
+import { FaultyStore, OUTAGE } from '../../../test/support/fakes/faulty-store.ts'
 import { nextTurn } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
-import { StoreError } from './object-store.ts'
+import { sleep } from '../../base/timing.ts'
+import { listObjects, StoreError } from './object-store.ts'
 import { S3Lease } from './s3-lease.ts'
 
 /** An in-memory S3 object that supports conditional writes. */
 class MemoryObject {
-  readonly url = 's3://place'
+  readonly store = new FaultyStore('/place')
   content: { holder: string; version: string; modifiedMs?: number } | null = null
   isReachable = true
   #count = 0
@@ -58,7 +60,7 @@ it('deletes the lock if it is released during a renewal', async () => {
   const lease = await S3Lease.acquire(object, environment, 'first', 0, () => {})
   environment.advance(5_000)
   await lease.release()
-  expect(object.content).toBeNull()
+  expect([object.content, await listObjects(object.store, '')]).toEqual([null, []])
 })
 
 it('keeps a lease while its holder renews it, and hands it over after it expires', async () => {
@@ -76,11 +78,7 @@ it('keeps a lease while its holder renews it, and hands it over after it expires
   expect({ isHeld: first.isHeld, second }).toEqual({ isHeld: true, second: null })
   expect(waited[0]).toContain('in use by first')
   // Isolate the first holder. It must detect the loss before the second one acquires the lease.
-  const { write } = object
-  object.write = async (holder, version) => {
-    if (holder.startsWith('first')) throw new StoreError('unavailable', 'no answer')
-    return write.call(object, holder, version)
-  }
+  object.store.fault = (operation, key, send) => (operation === 'put' ? OUTAGE(operation, key, send) : send())
   let bothHeld = false
   for (let tick = 0; tick < 60; tick++) {
     await advanceSeconds(environment, 1)
@@ -96,17 +94,16 @@ it('keeps a lease whose renewal seemed to fail, but took effect at once or later
   const environment = new ManualEnvironment()
   const object = new MemoryObject()
   const lease = await S3Lease.acquire(object, environment, 'first', 0, () => {})
-  const write = object.write.bind(object)
   let late = async (): Promise<unknown> => null
-  const faults: (typeof write)[] = [
-    (...args) => write(...args).then(() => Promise.reject(new StoreError('unavailable', 'no answer'))),
-    (...args) => {
-      late = () => write(...args)
+  const faults: ((send: typeof late) => Promise<unknown>)[] = [
+    (send) => send().then(() => Promise.reject(new StoreError('unavailable', 'no answer'))),
+    (send) => {
+      late = send
       return Promise.reject(new StoreError('unavailable', 'no answer'))
     },
-    (...args) => late().then(() => write(...args)),
+    (send) => late().then(send),
   ]
-  object.write = (...args) => (faults.shift() ?? write)(...args)
+  object.store.fault = (operation, _, send) => (operation === 'put' ? faults.shift()?.(send) : null) ?? send()
   for (let second = 0; second < 45; second++) {
     await advanceSeconds(environment, 1)
     expect(lease.isHeld).toBe(true)
@@ -145,4 +142,38 @@ it.each([
   if (isAlive) object.content = { holder: 'other', version: 'b', modifiedMs }
   await advanceSeconds(environment, 4)
   expect(outcome).toBe(expected)
+})
+
+it('writes no key twice while it is held or awaited, and keeps one renewal', async () => {
+  const environment = new ManualEnvironment()
+  const object = new MemoryObject()
+  await object.store.direct.put('locks/left-by-a-crash', Buffer.from('x'))
+  const lease = await S3Lease.acquire(object, environment, 'first', 0, () => {})
+  const write = vi.spyOn(object, 'write')
+  void S3Lease.acquire(object, environment, 'second', 600_000, () => {})
+  await advanceSeconds(environment, 101)
+  const written = object.store.requests.filter(([operation]) => operation === 'put').map(([, key]) => key)
+  expect([lease.isHeld, write.mock.calls, new Set(written).size]).toEqual([true, [], 20])
+  expect((await listObjects(object.store, '')).map(({ key }) => key)).toEqual(written.slice(19))
+})
+
+it('does not revive a lease after a pause of its holder', async () => {
+  const environment = new ManualEnvironment()
+  const object = new MemoryObject()
+  const lease = await S3Lease.acquire(object, environment, 'first', 0, () => {})
+  object.store.fault = async (_operation, _key, send) => {
+    object.store.fault = null
+    await sleep(environment, 16_000)
+    return send()
+  }
+  await advanceSeconds(environment, 23)
+  expect(lease.isHeld).toBe(false)
+})
+
+it('notices at once that a release which sees no renewals has taken the lock over', async () => {
+  const object = new MemoryObject()
+  const lease = await S3Lease.acquire(object, new ManualEnvironment(), 'first', 0, () => {})
+  expect(await lease.confirm()).toBe(true)
+  await object.write('release 0.1.0', object.content!.version)
+  expect([await lease.confirm(), lease.isHeld]).toEqual([false, false])
 })

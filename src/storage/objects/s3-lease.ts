@@ -1,11 +1,11 @@
 import type { Environment } from '../../base/environment.ts'
 import { PeriodicTask, sleep } from '../../base/timing.ts'
-import { isStoreError, StoreError, type StoreLock } from './object-store.ts'
+import { isStoreError, listObjects, type ObjectStore, StoreError, type StoreLock } from './object-store.ts'
 
 /** The S3 object that backs a lease. Writes are conditional on the object's version (compare-and-swap). */
 interface LeaseObject {
-  /** The repository URL, for use in messages. */
-  readonly url: string
+  /** The repository, which also has the renewals. */
+  readonly store: Pick<ObjectStore, 'url' | 'put' | 'scan' | 'delete'>
   /**
    * Returns the current holder, the object's version, and the time of its last write on the store's clock.
    * @throws StoreError `missing`
@@ -24,6 +24,8 @@ interface LeaseObject {
   delete(version: string): Promise<void>
 }
 
+const RENEWALS_PREFIX = 'locks/'
+const CONCURRENT_DELETIONS = 8
 const RENEW_INTERVAL_MS = 5_000
 /** How long the holder may rely on the lease, measured from the start of the last successful renewal. */
 const LEASE_VALIDITY_MS = 20_000
@@ -32,9 +34,9 @@ const TAKEOVER_AFTER_MS = 40_000
 const POLL_INTERVAL_MS = 1_000
 
 /**
- * A lock backed by an S3 object that the holder rewrites periodically. Waiting processes time the renewals
- * with their own monotonic clocks, so hosts need no clock synchronization. The holder recognizes the object by its
- * content, and reads it before each write, because a write that seemed to fail may have changed its version.
+ * A lock backed by an S3 object, which names its holder. Each renewal is a new object that replaces the previous one,
+ * because a bucket with versioning limits the versions of one key. Waiting processes time the renewals with their own
+ * monotonic clocks, so hosts need no clock synchronization. The holder recognizes the object by its content.
  *
  * Two processes can write concurrently only if a request is delayed by more than `TAKEOVER_AFTER_MS` minus
  * `LEASE_VALIDITY_MS`. Backups tolerate this, because only one process can commit a given sequence number.
@@ -44,7 +46,8 @@ export class S3Lease implements StoreLock {
   readonly #environment: Environment
   readonly #holder: string
   #renewedAtMs: number
-  #renewalCount = 0
+  /** The keys of this holder's last renewal, and of those that earlier holders have left. */
+  readonly #renewalKeys: string[]
   readonly #renewalTask: PeriodicTask
   #renewal: Promise<void> = Promise.resolve()
   #isReleased = false
@@ -52,11 +55,12 @@ export class S3Lease implements StoreLock {
   private constructor(
     object: LeaseObject,
     environment: Environment,
-    acquired: { readonly holder: string; readonly sinceMs: number },
+    acquired: { readonly holder: string; readonly sinceMs: number; readonly renewalKeys: string[] },
   ) {
     this.#object = object
     this.#environment = environment
     this.#holder = acquired.holder
+    this.#renewalKeys = acquired.renewalKeys
     this.#renewedAtMs = acquired.sinceMs
     this.#renewalTask = new PeriodicTask(environment, RENEW_INTERVAL_MS, () => {
       this.#renewal = this.#renew()
@@ -74,21 +78,24 @@ export class S3Lease implements StoreLock {
   ): Promise<S3Lease> {
     const deadlineMs = environment.monotonicMs() + timeoutMs
     const holder = `${name} (lease ${environment.randomBytes(8).toString('hex')})`
-    /** The most recently observed version of the lock object, when that was first seen, and whether it is a new one. */
-    let seen = { version: '', sinceMs: 0, isChanged: false }
+    /** The most recently observed state of the lock and its renewals, when that was first seen, and whether it is a new one. */
+    let seen = { state: '', sinceMs: 0, isChanged: false }
     for (;;) {
+      const isExpired = environment.monotonicMs() - seen.sinceMs >= TAKEOVER_AFTER_MS
+      const renewalKeys = (await listObjects(object.store, RENEWALS_PREFIX)).map(({ key }) => key)
       const current = await object.read().catch(nullOnConflict)
       const sinceMs = environment.monotonicMs()
-      if (current !== null && seen.version !== current.version)
-        seen = { version: current.version, sinceMs, isChanged: seen.version !== '' }
-      if (current === null || current.holder === holder || sinceMs - seen.sinceMs >= TAKEOVER_AFTER_MS) {
+      const state = [current?.version, ...renewalKeys].join()
+      const isUnchanged = state === seen.state
+      if (current !== null && !isUnchanged) seen = { state, sinceMs, isChanged: seen.state !== '' }
+      if (current === null || current.holder === holder || (isUnchanged && isExpired)) {
         if ((await object.write(holder, current?.version ?? null).catch(nullOnConflict)) !== null)
-          return new S3Lease(object, environment, { holder, sinceMs })
+          return new S3Lease(object, environment, { holder, sinceMs, renewalKeys })
       }
       // A lock that looks abandoned is watched beyond the timeout. Otherwise short timeouts would never end it.
       const ageMs = environment.wallMs() - (current?.modifiedMs ?? Number.POSITIVE_INFINITY)
       const looksAbandoned = !seen.isChanged && ageMs >= TAKEOVER_AFTER_MS
-      const message = `${object.url}: in use by ${current?.holder ?? 'another process'}`
+      const message = `${object.store.url}: in use by ${current?.holder ?? 'another process'}`
       if (environment.monotonicMs() >= deadlineMs && !looksAbandoned) throw new StoreError('locked', message)
       onWait(message)
       await sleep(environment, POLL_INTERVAL_MS)
@@ -103,25 +110,36 @@ export class S3Lease implements StoreLock {
     return this.#environment.monotonicMs() - this.#renewedAtMs < LEASE_VALIDITY_MS
   }
 
+  async confirm(): Promise<boolean> {
+    if ((await this.#ownVersion()) === null) this.#renewedAtMs = Number.NEGATIVE_INFINITY
+    return this.isHeld
+  }
+
   /** Resolves to the object's version, or to null if another process has deleted it or taken it over. */
   async #ownVersion(): Promise<string | null> {
     const current = await this.#object.read().catch(nullOnConflict)
-    return current?.holder.startsWith(this.#holder) ? current.version : null
+    return current?.holder === this.#holder ? current.version : null
   }
 
   async #renew(): Promise<void> {
     const sinceMs = this.#environment.monotonicMs()
-    this.#renewalCount++
+    const key = RENEWALS_PREFIX + this.#environment.randomBytes(12).toString('hex')
     try {
-      // The content must change with each renewal, because the version (ETag) may be a hash of the content.
-      const text = `${this.#holder}, renewed ${this.#renewalCount} times`
-      const version = await this.#ownVersion()
-      if (version !== null) await this.#object.write(text, version)
-      this.#renewedAtMs = version === null ? Number.NEGATIVE_INFINITY : sinceMs
+      await this.#object.store.put(key, Buffer.from(this.#holder))
+      // An expired lease stays expired: a waiting process may have decided to take it over.
+      if (await this.confirm()) this.#renewedAtMs = sinceMs
+      await this.#deleteRenewals()
     } catch {
       // The renewal is retried while the lease is still valid.
     }
+    this.#renewalKeys.push(key)
     if (!this.isHeld) this.#renewalTask.close()
+  }
+
+  /** The next holder deletes the renewals for which this fails. */
+  async #deleteRenewals(): Promise<void> {
+    const keys = this.#renewalKeys.splice(0, CONCURRENT_DELETIONS)
+    await Promise.allSettled(keys.map((key) => this.#object.store.delete(key)))
   }
 
   async release(): Promise<void> {
@@ -129,8 +147,8 @@ export class S3Lease implements StoreLock {
     const wasHeld = this.isHeld
     this.#isReleased = true
     if (!wasHeld) return
-    // A pending renewal changes the version.
     await this.#renewal
+    await this.#deleteRenewals()
     const version = await this.#ownVersion().catch(() => null)
     // An expired lease may belong to another process by now. If the deletion fails, the lease expires by
     // itself.

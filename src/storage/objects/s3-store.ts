@@ -266,7 +266,7 @@ export class S3Store implements ObjectStore {
     const { quote } = await this.#probeOnce()
     const key = 'lock'
     const leaseObject = {
-      url: this.url,
+      store: this,
       read: async () => {
         const { bytes, ...state } = await this.#get(key, 0, HOLDER_BYTES)
         return { holder: sanitizeForTerminal(bytes.toString()), ...state }

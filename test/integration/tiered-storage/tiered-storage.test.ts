@@ -234,9 +234,9 @@ describe('uploads', () => {
     expect(await fixture.read()).toEqual(['a', 'b'])
   })
 
-  it('does not use a store that ignores If-None-Match', async () => {
+  it('does not use a store that fails the probe', async () => {
     const store = new FaultyStore()
-    store.fault = (operation, _, send) => (operation === 'put' ? send().catch(() => {}) : send())
+    store.refusal = new StoreError('rejected', 'the store does not support If-None-Match')
     const fixture = await startWith([], 1, {}, store)
     await fixture.write('a')
     await fixture.cluster.pass(5_000)

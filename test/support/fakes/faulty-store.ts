@@ -7,6 +7,7 @@ import {
   type ObjectStore,
   StoreError,
 } from '../../../src/storage/objects/object-store.ts'
+import { unorderedPages } from './unordered-store.ts'
 
 type StoreOperation = 'put' | 'get' | 'scan' | 'delete'
 
@@ -19,16 +20,20 @@ export const OUTAGE: StoreFault = () => Promise.reject(new StoreError('unavailab
 /** Returns whether a key names an object with records. */
 export const isRecordObject = (key: string): boolean => /\/\d{20}\.\d+$/.test(key)
 
-/** An object store in memory, whose requests a test can delay or fail. */
+/** An object store in memory, whose requests a test can delay or fail. It lists in no order. */
 export class FaultyStore implements ObjectStore {
   readonly url: string
   /** Access without faults. */
   readonly direct: DirectoryStore
   readonly lock: ObjectStore['lock'] = (...args) => this.direct.lock(...args)
-  readonly probe: ObjectStore['probe'] = () => this.direct.probe()
+  readonly probe = async () => {
+    if (this.refusal !== null) throw this.refusal
+  }
   readonly listUploads: ObjectStore['listUploads'] = (prefix) => this.direct.listUploads(prefix)
   readonly requests: [operation: StoreOperation, key: string][] = []
   fault: StoreFault | null = null
+  /** The error of `probe`. As in a bucket, it also fails each `put`. */
+  refusal: StoreError | null = null
 
   constructor(url = '/archive') {
     this.url = url
@@ -45,6 +50,7 @@ export class FaultyStore implements ObjectStore {
   }
 
   put(key: string, content: ObjectContent, _?: AbortSignal, replacedVersion?: string): Promise<void> {
+    if (this.refusal !== null) return Promise.reject(this.refusal)
     return this.#send('put', key, () => this.direct.put(key, content, undefined, replacedVersion))
   }
 
@@ -53,7 +59,7 @@ export class FaultyStore implements ObjectStore {
   }
 
   async *scan(prefix: string) {
-    yield await this.#send('scan', prefix, () => listObjects(this.direct, prefix))
+    yield* unorderedPages(await this.#send('scan', prefix, () => listObjects(this.direct, prefix)))
   }
 
   delete(key: string): Promise<void> {

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
 import { type ObjectStore, StoreError } from '../../../../src/storage/objects/object-store.ts'
+import { listingRank } from '../../../support/fakes/unordered-store.ts'
 import type { BrokerHost } from '../broker-host.ts'
 import type { ClusterClient } from '../cluster-client.ts'
 import type { EventLog } from '../event-log.ts'
@@ -87,13 +88,13 @@ export class SimulatedBucket {
           const from: string = after
           const page = await send('scan', prefix, () =>
             [...objects.keys()]
-              .filter((key) => key.startsWith(prefix) && key > from)
-              .sort()
+              .filter((key) => key.startsWith(prefix) && listingRank(key) > from)
+              .sort((a, b) => (listingRank(a) < listingRank(b) ? -1 : 1))
               .slice(0, PAGE_OBJECTS)
               .map((key) => ({ key, byteLength: objects.get(key)!.length })),
           )
           yield page
-          after = page[PAGE_OBJECTS - 1]?.key
+          after = page.length < PAGE_OBJECTS ? undefined : listingRank(page.at(-1)!.key)
         }
       },
       delete: (key) =>
