@@ -8,13 +8,13 @@ import { RECEIVER_CERTIFICATE, RECEIVER_KEY } from '../../../test/support/data/c
 import { ImitatedS3Server, stubAwsVariables } from '../../../test/support/fakes/imitated-s3-server.ts'
 import { s3Error, signedRegion } from '../../../test/support/fakes/s3-bucket.ts'
 import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
-import { systemEnvironment } from '../../base/environment.ts'
+import { type Environment, ManualEnvironment, systemEnvironment } from '../../base/environment.ts'
 import { listObjects, type ObjectStore, type StoreError } from './object-store.ts'
 import { openObjectStore } from './open-store.ts'
 import { createS3Client } from './s3-client.ts'
 
-async function open(url: string, options = {}): Promise<ObjectStore> {
-  const store = await openObjectStore(url, options, systemEnvironment)
+async function open(url: string, environment: Environment = systemEnvironment): Promise<ObjectStore> {
+  const store = await openObjectStore(url, {}, environment)
   onTestFinished(() => store.close?.())
   return store
 }
@@ -39,7 +39,7 @@ async function listen(server: Server): Promise<string> {
 
 describe.each([undefined, 'http://127.0.0.1:1'])('the region with the endpoint %s', (endpoint) => {
   const regionOf = (region?: string) =>
-    createS3Client({ bucket: 'b', prefix: '', endpoint, region }).config.region()
+    createS3Client({ bucket: 'b', prefix: '', endpoint, region }, systemEnvironment).config.region()
 
   it.each([
     ['option', 'option', { AWS_REGION: 'first' }],
@@ -62,7 +62,7 @@ it('requests the region of the instance only without an endpoint', async () => {
     AWS_EC2_METADATA_SERVICE_ENDPOINT: `http://${imitation}`,
   })
   const regionOf = (endpoint?: string) =>
-    createS3Client({ bucket: 'b', prefix: '', endpoint, region: undefined }).config.region()
+    createS3Client({ bucket: 'b', prefix: '', endpoint, region: undefined }, systemEnvironment).config.region()
   expect([await regionOf(), await regionOf(`http://${imitation}`)]).toEqual(['cn-north-1', 'us-east-1'])
 })
 
@@ -132,7 +132,8 @@ describe.each([
       server.intercept = ({ headers }) =>
         headers.authorization!.includes(`=${id}/`) ? undefined : s3Error(status, code)
     }
-    return { path, accept, store: await open(server.url('p')) }
+    const environment = new ManualEnvironment()
+    return { path, accept, environment, store: await open(server.url('p'), environment) }
   }
 
   it.each([
@@ -165,6 +166,29 @@ describe.each([
     }
     expect(outcomes).toEqual(['rejected', 'ok', 'unavailable', 'unavailable', 'ok'])
   })
+
+  it('are a permanent error if they are not renewed for 10 minutes', async () => {
+    const { accept, environment, store } = await start(403, 'InvalidAccessKeyId')
+    for (let round = 0; round < 2; round++) {
+      accept('first')
+      expect(await outcomeOf(store)).toBe('ok')
+      accept('none')
+      const outcomes: string[] = []
+      for (const ms of [3_600_000, 599_000, 1_000]) {
+        environment.advance(ms)
+        outcomes.push(await outcomeOf(store))
+      }
+      expect(outcomes).toEqual(['unavailable', 'unavailable', 'rejected'])
+    }
+  })
+})
+
+it('waits for no renewal of credentials from environment variables', async () => {
+  const server = await ImitatedS3Server.start()
+  const store = await open(server.url('p'))
+  expect(await outcomeOf(store)).toBe('ok')
+  server.intercept = () => s3Error(403, 'InvalidAccessKeyId')
+  expect(await outcomeOf(store)).toBe('rejected')
 })
 
 it.each([

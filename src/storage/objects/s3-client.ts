@@ -1,7 +1,8 @@
 import { Readable } from 'node:stream'
 import { S3Client, S3ServiceException } from '@aws-sdk/client-s3'
 import { loadConfig, NODE_REGION_CONFIG_FILE_OPTIONS, NODE_REGION_CONFIG_OPTIONS } from '@smithy/core/config'
-import { NODE_MAX_ATTEMPT_CONFIG_OPTIONS } from '@smithy/core/retry'
+import { NODE_MAX_ATTEMPT_CONFIG_OPTIONS, StandardRetryStrategy } from '@smithy/core/retry'
+import type { Environment } from '../../base/environment.ts'
 import { StoreError, sanitizeForTerminal } from './object-store.ts'
 import { LISTING_BYTES_MAX, readDocument } from './s3-responses.ts'
 
@@ -27,6 +28,8 @@ const DEFAULT_REGION = 'us-east-1'
 const ATTEMPTS_MAX = 5
 /** The client passes its options to the credential providers, which would read each file only once. */
 const CREDENTIAL_OPTIONS = { ignoreCache: true }
+/** How long another program may take to renew credentials that the store has begun to reject. */
+const RENEWAL_MS_MAX = 600_000
 const PRECONDITION_FAILED = 412
 const CONFLICT = 409
 const NOT_FOUND = 404
@@ -75,10 +78,12 @@ function regionProvider({ endpoint, region }: S3Location): () => Promise<string>
 }
 
 /** Creates a client that follows its bucket to another region, and reloads credentials that the store rejects. */
-export function createS3Client(location: S3Location): S3Client {
+export function createS3Client(location: S3Location, environment: Environment): S3Client {
   const { endpoint } = location
   let region = regionProvider(location)
-  let hasSucceeded = false
+  /** The monotonic time until which rejected credentials may be renewed. Null while they work. */
+  let renewalEndMs: number | null = Number.NEGATIVE_INFINITY
+  let isFixed = false
   const client = new S3Client({
     // By default, the SDK waits forever on a connection that has silently failed.
     requestHandler: { connectionTimeout: CONNECT_TIMEOUT_MS, socketTimeout: IDLE_TIMEOUT_MS },
@@ -91,6 +96,8 @@ export function createS3Client(location: S3Location): S3Client {
     region: () => region(),
     ...CREDENTIAL_OPTIONS,
   })
+  // A shared strategy stops all retries after 35 failures, and counts a write that meets its first attempt as one.
+  client.config.retryStrategy = async () => new StandardRetryStrategy(client.config.maxAttempts)
   // The SDK's followRegionRedirects repeats the redirect for every request, and ignores AuthorizationHeaderMalformed.
   // The SDK also never reloads credentials that have no expiry, such as those in a file.
   client.middlewareStack.add(
@@ -103,15 +110,17 @@ export function createS3Client(location: S3Location): S3Client {
           if (status <= 400 && bucketRegion !== usedRegion && /^[\w-]{1,63}$/.test(bucketRegion))
             region = async () => bucketRegion
           else if (status === 403 || (status !== 0 && CREDENTIALS_ERROR.test(error.name)))
-            await client.config.credentials({ forceRefresh: true })
+            isFixed = isFromVariables(await client.config.credentials({ forceRefresh: true }))
           else throw error
           return next(args)
         })
         .catch((error: RequestError) => {
-          if (hasSucceeded && CREDENTIALS_ERROR.test(error.name)) error.mayBeRenewed = true
+          if (isFixed || !CREDENTIALS_ERROR.test(error.name)) throw error
+          renewalEndMs ??= environment.monotonicMs() + RENEWAL_MS_MAX
+          error.mayBeRenewed = environment.monotonicMs() < renewalEndMs
           throw error
         })
-      hasSucceeded = true
+      renewalEndMs = null
       return result
     },
     { step: 'initialize' },
@@ -134,6 +143,10 @@ export function createS3Client(location: S3Location): S3Client {
   )
   return client
 }
+
+/** No other program can change the environment variables of this process. */
+const isFromVariables = (credentials: object) =>
+  'CREDENTIALS_ENV_VARS' in ((credentials as { $source?: object }).$source ?? {})
 
 /** Matches the names of the errors for credentials that are missing, unknown or expired. */
 const CREDENTIALS_ERROR =

@@ -170,6 +170,20 @@ it('does not revive a lease after a pause of its holder', async () => {
   expect(lease.isHeld).toBe(false)
 })
 
+it('takes over its own expired lease at once after an outage, but only once it has released it', async () => {
+  const environment = new ManualEnvironment()
+  const object = new MemoryObject()
+  const acquire = () => S3Lease.acquire(object, environment, 'first', 0, () => {})
+  const lease = await acquire()
+  object.store.fault = OUTAGE
+  await advanceSeconds(environment, 21)
+  object.store.fault = null
+  await expect(acquire()).rejects.toMatchObject({ kind: 'locked' })
+  await lease.release()
+  expect([(await acquire()).isHeld, await lease.confirm()]).toEqual([true, false])
+  await expect(acquire()).rejects.toMatchObject({ kind: 'locked' })
+})
+
 it('notices at once that a release which sees no renewals has taken the lock over', async () => {
   const object = new MemoryObject()
   const lease = await S3Lease.acquire(object, new ManualEnvironment(), 'first', 0, () => {})

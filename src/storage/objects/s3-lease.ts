@@ -32,6 +32,8 @@ const LEASE_VALIDITY_MS = 20_000
 /** Another process may take over a lease that has not been renewed for this long. */
 const TAKEOVER_AFTER_MS = 40_000
 const POLL_INTERVAL_MS = 1_000
+/** For each store, the holder whose expired lease this process has given up. It need not wait for that one. */
+const expiredHolders = new WeakMap<LeaseObject['store'], string>()
 
 /**
  * A lock backed by an S3 object, which names its holder. Each renewal is a new object that replaces the previous one,
@@ -88,7 +90,8 @@ export class S3Lease implements StoreLock {
       const state = [current?.version, ...renewalKeys].join()
       const isUnchanged = state === seen.state
       if (current !== null && !isUnchanged) seen = { state, sinceMs, isChanged: seen.state !== '' }
-      if (current === null || current.holder === holder || (isUnchanged && isExpired)) {
+      const isOwn = [holder, expiredHolders.get(object.store)].includes(current?.holder ?? '')
+      if (current === null || isOwn || (isUnchanged && isExpired)) {
         if ((await object.write(holder, current?.version ?? null).catch(nullOnConflict)) !== null)
           return new S3Lease(object, environment, { holder, sinceMs, renewalKeys })
       }
@@ -146,6 +149,7 @@ export class S3Lease implements StoreLock {
     this.#renewalTask.close()
     const wasHeld = this.isHeld
     this.#isReleased = true
+    if (!this.#isUnexpired) expiredHolders.set(this.#object.store, this.#holder)
     if (!wasHeld) return
     await this.#renewal
     await this.#deleteRenewals()

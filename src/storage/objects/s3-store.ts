@@ -46,7 +46,7 @@ export class S3Store implements ObjectStore {
     this.url = `s3://${location.bucket}/${location.prefix}`.replace(/\/$/, '')
     this.#location = location
     this.#environment = environment
-    this.#client = createS3Client(location)
+    this.#client = createS3Client(location, environment)
     addWriteMiddleware(this.#client, environment)
   }
 

@@ -111,10 +111,21 @@ it('does not blame another writer if it cannot read the object', async () => {
   await expect(store.put('a', X)).rejects.toMatchObject({ kind: 'unavailable' })
 })
 
-it('drops a condition that a store implements only for a PUT', async () => {
+it('keeps repeating requests after many lost responses', async () => {
+  const { s3, store } = await setUp()
+  s3.intercept = loseWrites
+  await Promise.all(Array.from({ length: 60 }, (_, index) => store.put(`${index}`, X)))
+  expect(s3.bucket.keys()).toHaveLength(60)
+})
+
+it.each([
+  ['NotImplemented', s3Error(400, 'NotImplemented')],
+  ['InvalidArgument', s3Error(400, 'InvalidArgument')],
+  ['a bare 501', [501, '']],
+] as const)('drops a condition that a store implements only for a PUT, after %s', async (_, reply) => {
   const { s3, store } = await setUp()
   s3.intercept = (request) =>
-    request.method !== 'PUT' && isConditional(request) ? s3Error(400, 'NotImplemented') : undefined
+    request.method !== 'PUT' && isConditional(request) ? reply : undefined
   const lock = await store.lock('test', 0, () => {})
   await store.put('a', Readable.from([LARGE]))
   await lock.release()

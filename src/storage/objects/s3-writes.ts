@@ -10,6 +10,8 @@ export type WriteOptions = Pick<PutObjectCommandInput, 'IfMatch' | 'IfNoneMatch'
 const CONFLICT_STATUSES = [404, 409, 412]
 /** The requests whose condition is only a second safeguard. Some stores implement conditions only for a PUT. */
 const OPTIONAL_CONDITION = /^(DeleteObject|CompleteMultipartUpload)Command$/
+/** The statuses with which stores refuse a header. Their error codes differ, and a proxy sends none. */
+const UNSUPPORTED_STATUSES = [400, 501]
 const UPLOAD = /^(PutObject|UploadPart)Command$/
 
 /** The length and CRC-32 of an object's content. */
@@ -54,8 +56,9 @@ export function addWriteMiddleware({ middlewareStack }: S3Client, environment: E
         const input = args.input as PutObjectCommandInput
         if (UPLOAD.test(commandName))
           return next({ ...args, input: { ...input, ...(await checksumOf(input, environment)) } })
-        return next(args).catch((error: Error) => {
-          if (error.name !== 'NotImplemented' || !OPTIONAL_CONDITION.test(commandName)) throw error
+        return next(args).catch((error: Partial<S3ServiceException>) => {
+          const isUnsupported = UNSUPPORTED_STATUSES.includes(error.$metadata?.httpStatusCode ?? 0)
+          if (!isUnsupported || !OPTIONAL_CONDITION.test(commandName)) throw error
           return next({ ...args, input: { ...input, IfMatch: undefined, IfNoneMatch: undefined } })
         })
       },
