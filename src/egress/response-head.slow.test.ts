@@ -50,7 +50,8 @@ const RESPONSES: readonly (readonly [string, string, number | string])[] = [
   ['a status of four digits', `HTTP/1.1 2000 OK\r\n${REST}`, 'network_error'],
   ['text before the status line', `hello\r\n${OK}`, 'network_error'],
   ['a 101', `HTTP/1.1 101 Switching Protocols\r\n\r\n${OK}`, 'network_error'],
-  ['too many interim responses', CONTINUE.repeat(21) + OK, 'network_error'],
+  ['many interim responses', CONTINUE.repeat(100) + OK, 200],
+  ['over 32 KiB of interim responses', CONTINUE.repeat(1_400) + OK, 'network_error'],
   ['too many empty lines', '\r\n'.repeat(40_000) + OK, 'network_error'],
 ]
 

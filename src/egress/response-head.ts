@@ -4,7 +4,6 @@ const STATUS_LINE = /^HTTP\/\d(?:\.\d)? +([1-9]\d\d)(?:[ \t]|\r?$)/
 const PRINTABLE_HEADER = /(?<=\n)([\w-]+):([\t -~]*)\r?\n/g
 /** Limits the status lines and headers of one request's responses, including interim (1xx) responses. */
 const HEAD_BYTES_MAX = 32 * 1024
-const INTERIM_RESPONSES_MAX = 20
 const CR = 0x0d
 const LF = 0x0a
 const SWITCHING_PROTOCOLS = 101
@@ -25,7 +24,6 @@ export class ResponseHead {
   readonly #received = new ByteCollector()
   #statusLineStart = 0
   #lineStart = 0
-  #interimCount = 0
 
   constructor(onFinalStatus: () => void) {
     this.#onFinalStatus = onFinalStatus
@@ -55,7 +53,6 @@ export class ResponseHead {
         this.#statusLineStart = start
         if (this.status === 0 || this.status === SWITCHING_PROTOCOLS) return 'invalid'
         if (this.status >= FINAL_STATUS_MIN) this.#onFinalStatus()
-        else if (++this.#interimCount > INTERIM_RESPONSES_MAX) return 'invalid'
       }
     }
   }

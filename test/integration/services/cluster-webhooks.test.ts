@@ -75,6 +75,10 @@ it("any broker lists the first attempts, and shows and ends a receiver's pause",
     expect(await request(member, 'POST', '/a/resume', {})).toMatchObject({ state: { throttled_until: null } })
     await cluster.done(receiver.waitForRequests('/a', index + 2))
   }
+  const [first] = cluster.members
+  while (((await request(first!, 'GET', '/a'))['state'] as WebhookState).throttled_until === null);
+  expect(await request(first!, 'POST', '/a/replay', { status: 'failed' })).toEqual({ offsets: 0 })
+  await cluster.done(receiver.waitForRequests('/a', 5))
   await cluster.stop()
   await receiver.close()
 })

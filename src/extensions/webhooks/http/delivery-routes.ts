@@ -50,7 +50,7 @@ const replayWebhook = defineRoute('POST', '/v1/webhooks/:id/replay', {
     requireOwnerAccess(state)
     const replay = new Replay(webhooks, state)
     await replay.resolve(request.body)
-    if (replay.replays.length === 0) return jsonResponse(200, { offsets: 0 })
+    if (replay.hasNoEffect) return jsonResponse(200, { offsets: 0 })
     requireAccess(request, { operation: 'write', type: 'webhook', name: id })
     return jsonResponse(200, { offsets: await replay.submit(request) })
   },

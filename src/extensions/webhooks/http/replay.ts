@@ -72,6 +72,11 @@ export class Replay {
     this.#letters = await this.#lettersInRanges(parseRfc3339(request.since) ?? 0)
   }
 
+  /** Even a replay without records ends a pause that the receiver has requested. */
+  get hasNoEffect(): boolean {
+    return this.replays.length === 0 && !this.#state.status?.throttledUntilMs
+  }
+
   /** Queues the records, marks their dead letters as redriven, and resolves to the number of selected offsets. */
   async submit(request: HttpRequest, scope: { readonly asTenant?: string } = {}): Promise<number> {
     const { replays } = this

@@ -181,7 +181,7 @@ const ROUTES: readonly UnboundRoute<TenantSession>[] = [
       const replay = new Replay(webhooks, state)
       await session.search(() => replay.resolve(request.body))
       const { replays } = replay
-      if (replays.length === 0) return jsonResponse(200, { offsets: 0 })
+      if (replay.hasNoEffect) return jsonResponse(200, { offsets: 0 })
       session.quotas.spend(
         scope.asTenant,
         'replayed',

@@ -103,9 +103,9 @@ const MONTHS = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', '
 const TIME = String.raw`(?<hour>\d\d):(?<minute>\d\d):(?<second>\d\d)`
 const ZONE = String.raw`(?:GMT|UTC|(?<offset>[+-]\d{4}))`
 const DATE_FORMATS = [
-  // Sun, 06 Nov 1994 08:49:37 GMT, or with an offset as in RFC 5322
+  // Sun, 06 Nov 1994 08:49:37 GMT, or with an offset or no weekday as in RFC 5322
   new RegExp(
-    String.raw`^[A-Z][a-z]{2}, (?<day>\d\d?) (?<month>[A-Z][a-z]{2}) (?<year>\d{4}) ${TIME} ${ZONE}$`,
+    String.raw`^(?:[A-Z][a-z]{2}, )?(?<day>\d\d?) (?<month>[A-Z][a-z]{2}) (?<year>\d{4}) ${TIME} ${ZONE}$`,
   ),
   // Sunday, 06-Nov-94 08:49:37 GMT
   new RegExp(String.raw`^[A-Z][a-z]{5,8}, (?<day>\d\d)-(?<month>[A-Z][a-z]{2})-(?<year>\d\d) ${TIME} GMT$`),
