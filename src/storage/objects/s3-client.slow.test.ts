@@ -62,7 +62,10 @@ it('requests the region of the instance only without an endpoint', async () => {
     AWS_EC2_METADATA_SERVICE_ENDPOINT: `http://${imitation}`,
   })
   const regionOf = (endpoint?: string) =>
-    createS3Client({ bucket: 'b', prefix: '', endpoint, region: undefined }, systemEnvironment).config.region()
+    createS3Client(
+      { bucket: 'b', prefix: '', endpoint, region: undefined },
+      systemEnvironment,
+    ).config.region()
   expect([await regionOf(), await regionOf(`http://${imitation}`)]).toEqual(['cn-north-1', 'us-east-1'])
 })
 

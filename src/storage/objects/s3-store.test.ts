@@ -45,6 +45,16 @@ it.each([
   await expect(store.get('a', 1, 3)).rejects.toMatchObject({ kind: 'unavailable' })
 })
 
+it('repeats a download that breaks off', async () => {
+  let count = 0
+  const store = await storeWith((_, response) => {
+    response.writeHead(206, { 'content-range': 'bytes 1-3/6', 'content-length': 3 })
+    if (++count < 3) response.write('x', () => response.socket!.end())
+    else response.end('bcd')
+  })
+  expect([`${await store.get('a', 1, 3)}`, count]).toEqual(['bcd', 3])
+})
+
 it.each<[string, number, (store: S3Store) => Promise<unknown>]>([
   ['range', 206, (store) => store.get('a', 0, 3)],
   ['error', 403, (store) => store.get('a', 0, 3)],

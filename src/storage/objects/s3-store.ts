@@ -4,6 +4,7 @@ import {
   AbortMultipartUploadCommand,
   DeleteObjectCommand,
   GetObjectCommand,
+  type GetObjectCommandOutput,
   ListMultipartUploadsCommand,
   ListObjectsV2Command,
   PutObjectCommand,
@@ -131,18 +132,14 @@ export class S3Store implements ObjectStore {
   ) {
     const isStored = async () => {
       const expected = await fingerprint()
-      const { Body } = await this.#client.send(
-        new GetObjectCommand(this.#objectParams(key)),
-        optionsFor(signal),
-      )
-      return expected.matches(Body as Readable)
+      return this.#download(key, {}, signal, ({ Body }) => expected.matches(Body as Readable))
     }
     return this.#translateErrors(key, async () => {
       try {
         await write
       } catch (error) {
         if (!isConflictAfterRetry(error)) throw error
-        if (!(await this.#translateErrors(key, isStored).catch(nullIfObjectMissing))) throw error
+        if (!(await isStored().catch(nullIfObjectMissing))) throw error
       }
     })
   }
@@ -161,14 +158,33 @@ export class S3Store implements ObjectStore {
 
   #get(key: string, position: number, byteLength: number, signal?: AbortSignal, spare?: Buffer) {
     const Range = `bytes=${position}-${position + byteLength - 1}`
-    return this.#translateErrors(key, async () => {
-      const command = new GetObjectCommand({ ...this.#objectParams(key), Range })
-      const response = await this.#client.send(command, optionsFor(signal))
+    return this.#download(key, { Range }, signal, async (response) => {
       const bytes = await readRange(response, position, byteLength, spare, this.#environment)
       // A proxy that compresses responses marks their ETags as weak.
       const version = response.ETag?.replace(/^W\/|"/g, '') ?? ''
       return { bytes, version, modifiedMs: response.LastModified?.getTime() }
     })
+  }
+
+  /** Calls `read` as part of each attempt, so that the SDK also repeats a download that breaks off. */
+  async #download<Result>(
+    key: string,
+    options: { readonly Range?: string },
+    signal: AbortSignal | undefined,
+    read: (response: GetObjectCommandOutput) => Promise<Result>,
+  ): Promise<Result> {
+    const command = new GetObjectCommand({ ...this.#objectParams(key), ...options })
+    let result!: Result
+    command.middlewareStack.add(
+      (next) => async (args) => {
+        const attempt = await next(args)
+        result = await read(attempt.output!)
+        return attempt
+      },
+      { step: 'deserialize', priority: 'high' },
+    )
+    await this.#translateErrors(key, () => this.#client.send(command, optionsFor(signal)))
+    return result
   }
 
   async *scan(prefix: string, signal?: AbortSignal): AsyncGenerator<StoredObject[]> {

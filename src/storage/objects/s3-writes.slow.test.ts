@@ -124,8 +124,7 @@ it.each([
   ['a bare 501', [501, '']],
 ] as const)('drops a condition that a store implements only for a PUT, after %s', async (_, reply) => {
   const { s3, store } = await setUp()
-  s3.intercept = (request) =>
-    request.method !== 'PUT' && isConditional(request) ? reply : undefined
+  s3.intercept = (request) => (request.method !== 'PUT' && isConditional(request) ? reply : undefined)
   const lock = await store.lock('test', 0, () => {})
   await store.put('a', Readable.from([LARGE]))
   await lock.release()
