@@ -29,7 +29,7 @@ export function parseDestination(text: string): Destination | string {
   // Parse as browsers do: numeric hosts in any notation become IP addresses, and names become ASCII.
   const url = tryParseUrl(text)
   if (url === null || EMPTY_LABEL.test(url.hostname))
-    return 'invalid webhook URL: use an absolute URL such as https://shop.example/hook'
+    return 'invalid webhook URL: use an absolute URL such as https://shop.example/hook, and percent-encode any password'
   const { protocol } = url
   if (protocol !== 'https:' && protocol !== 'http:')
     return 'the webhook URL must start with https:// or http://'

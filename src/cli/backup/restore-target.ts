@@ -60,7 +60,7 @@ export async function reportRestore(
   if (warning !== null) io.log(warning)
   if (restored.recordingError !== null)
     io.log(
-      `could not record this restore in the repository (${restored.recordingError}), so a later restore from it can issue lower fencing tokens than this cluster; allow writes to restores/`,
+      `could not record this restore in the repository (${restored.recordingError}), so a later restore from it can issue lower fencing tokens than this cluster; allow writes to restores/ and probes/`,
     )
   if (restored.skippedErasures > 0)
     io.log(

@@ -1,7 +1,7 @@
 import type { Environment } from '../../base/environment.ts'
 import { confinedFileSystem } from '../files/node-file-system.ts'
 import { DirectoryStore } from './directory-store.ts'
-import type { ObjectStore } from './object-store.ts'
+import { type ObjectStore, StoreError } from './object-store.ts'
 
 /** Connection options for a backup repository in S3. */
 interface S3Options {
@@ -23,8 +23,15 @@ export async function openObjectStore(
   const [, bucket, prefix, query] = S3_URL.exec(location) ?? []
   if (bucket === undefined) return new DirectoryStore(location, confinedFileSystem(location), environment)
   const parameters = new URLSearchParams(query)
+  // With a misspelled endpoint, the requests would go to Amazon S3.
+  const unknown = [...parameters.keys()].find((name) => name !== 'endpoint' && name !== 'region')
+  if (unknown !== undefined)
+    throw new StoreError('rejected', `unknown parameter '${unknown}' in the S3 URL: use endpoint or region`)
   const { configuredEndpoint } = await import('./s3-client.ts')
   const endpoint = parameters.get('endpoint') ?? options.endpoint ?? (await configuredEndpoint())
+  // The message omits the endpoint, which can contain a password.
+  if (endpoint !== undefined && !/^https?:\/\//i.test(endpoint))
+    throw new StoreError('rejected', 'invalid S3 endpoint: use a URL such as https://s3.example:9000')
   const region = parameters.get('region') ?? options.region
   const { S3Store } = await import('./s3-store.ts')
   return new S3Store({ bucket, prefix: prefix === '' ? '' : `${prefix}/`, endpoint, region }, environment)

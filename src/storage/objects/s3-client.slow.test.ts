@@ -240,7 +240,7 @@ it('reports an untrusted certificate, and an invalid endpoint or region, as perm
   for (const query of [
     `endpoint=https://${untrusted}`,
     `endpoint=${server.endpoint.replace('http', 'https')}`,
-    `endpoint=${untrusted}`,
+    `endpoint=https://${untrusted}:1`,
     `endpoint=${server.endpoint}&region=eu west`,
   ])
     expect([query, await outcomeOf(await open(`s3://bucket?${query}`))]).toEqual([query, 'rejected'])
