@@ -38,7 +38,7 @@ export interface ObjectStore {
   /**
    * Writes an object. Each chunk of a stream is valid only until the next chunk is requested. Other content must
    * not change, and is written with one request. With `replacedVersion`, such content atomically replaces the object.
-   * The store may repeat a request, and then takes an object with the same bytes for its own. So if only one of several
+   * A request can be repeated, so the store may take an object with the same bytes for its own. So if only one of several
    * writers may succeed, their content must differ. A stream needs a key that no other writer uses meanwhile.
    * @throws StoreError `exists` if the key is in use, or has another version; the existing object is unchanged
    * @throws StoreError `locked` if another process is writing the same key
@@ -66,7 +66,7 @@ export interface ObjectStore {
   listUploads(prefix: string): Promise<readonly UnfinishedUpload[]>
   /**
    * Checks that the store enforces the conditions of `put`. It writes and deletes an object in `probes/`, so
-   * readers must not call it. `put` and `lock` do. Only a success is remembered, and makes further calls free.
+   * readers must not call it. `put` and `lock` do. A success makes further calls free, and a refusal does for 10 minutes.
    * @throws UnsupportedStoreError
    */
   probe(signal?: AbortSignal): Promise<void>

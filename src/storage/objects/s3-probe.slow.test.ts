@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { ImitatedS3Server } from '../../../test/support/fakes/imitated-s3-server.ts'
 import { s3Error } from '../../../test/support/fakes/s3-bucket.ts'
 import { S3_HABITS, type S3Habits } from '../../../test/support/fakes/s3-habits.ts'
-import { systemEnvironment } from '../../base/environment.ts'
+import { ManualEnvironment, systemEnvironment } from '../../base/environment.ts'
 import { listObjects, UnsupportedStoreError } from './object-store.ts'
 import { openObjectStore } from './open-store.ts'
 
@@ -79,6 +79,15 @@ it.each([1, 2, 3, 4, 5, 6])('reaches the same verdict if response %i is lost', a
   await store.probe()
   expect(s3.requests.length).toBeGreaterThan(6)
   expect(s3.bucket.keys()).toEqual([])
+})
+
+it('probes a refused store only every 10 minutes', async () => {
+  const s3 = await ImitatedS3Server.start(S3_HABITS.google)
+  const environment = new ManualEnvironment()
+  const store = await openObjectStore(s3.url('p'), {}, environment)
+  for (let minute = 0; minute < 25; minute++, environment.advance(60_000))
+    await expect(store.put('a', Buffer.from('x'))).rejects.toThrow(UnsupportedStoreError)
+  expect(new Set(s3.requests.map(({ key }) => key)).size).toBe(3)
 })
 
 it('probes again after an outage', async () => {

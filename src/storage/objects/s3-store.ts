@@ -23,17 +23,20 @@ import {
   type StoreLock,
   sanitizeForTerminal,
   type UnfinishedUpload,
+  UnsupportedStoreError,
 } from './object-store.ts'
 import { createS3Client, INNERMOST, type RawResponse, type S3Location, toStoreError } from './s3-client.ts'
 import { S3Lease } from './s3-lease.ts'
 import { probeStore, type S3Dialect } from './s3-probe.ts'
 import { extractObjects, LISTING_BYTES_MAX, readDocument, readRange } from './s3-responses.ts'
-import { addWriteMiddleware, Fingerprint, isConflictAfterRetry, type WriteOptions } from './s3-writes.ts'
+import { addWriteMiddleware, Fingerprint, isConflict, type WriteOptions } from './s3-writes.ts'
 
 const PART_BYTES = 16 * 1024 * 1024
 const CONCURRENT_PARTS_MAX = 4
 /** The part of the lock object that is read. It names the holder. */
 const HOLDER_BYTES = 512
+/** How long a store stays refused. Each probe leaves old versions in a bucket with versioning. */
+const REFUSAL_MS = 600_000
 
 /** Stores objects in an S3 or S3-compatible bucket. It probes the bucket before its first write. */
 export class S3Store implements ObjectStore {
@@ -42,6 +45,8 @@ export class S3Store implements ObjectStore {
   readonly #location: S3Location
   readonly #environment: Environment
   #dialect: Promise<S3Dialect> | null = null
+  /** The monotonic time at which a failed probe may be repeated. */
+  #nextProbeMs = Number.POSITIVE_INFINITY
 
   constructor(location: S3Location, environment: Environment) {
     this.url = `s3://${location.bucket}/${location.prefix}`.replace(/\/$/, '')
@@ -121,8 +126,8 @@ export class S3Store implements ObjectStore {
   }
 
   /**
-   * Waits for a write. If the SDK has repeated it and met a conflict, the stored bytes tell whether that was the
-   * first attempt. Not every store keeps metadata, or derives an ETag from the content.
+   * Waits for a write. After a conflict, the stored bytes tell whether the write has met its own first
+   * attempt. Not every store keeps metadata, or derives an ETag from the content.
    */
   #confirm(
     key: string,
@@ -138,7 +143,7 @@ export class S3Store implements ObjectStore {
       try {
         await write
       } catch (error) {
-        if (!isConflictAfterRetry(error)) throw error
+        if (!isConflict(error)) throw error
         if (!(await isStored().catch(nullIfObjectMissing))) throw error
       }
     })
@@ -231,7 +236,8 @@ export class S3Store implements ObjectStore {
   }
 
   #probeOnce(signal?: AbortSignal): Promise<S3Dialect> {
-    if (this.#dialect !== null) return this.#dialect
+    if (this.#dialect !== null && this.#environment.monotonicMs() < this.#nextProbeMs) return this.#dialect
+    this.#nextProbeMs = Number.POSITIVE_INFINITY
     const randomText = () => this.#environment.randomBytes(12).toString('hex')
     const key = `probes/${randomText()}`
     this.#dialect = probeStore({
@@ -239,8 +245,9 @@ export class S3Store implements ObjectStore {
       write: (options) => this.#putBytes(key, Buffer.from(randomText()), options, signal),
       version: () => this.versionOf(key, signal),
     }).finally(() => this.delete(key, signal).catch(() => {}))
-    this.#dialect.catch(() => {
-      this.#dialect = null
+    this.#dialect.catch((error: unknown) => {
+      this.#nextProbeMs =
+        this.#environment.monotonicMs() + (error instanceof UnsupportedStoreError ? REFUSAL_MS : 0)
     })
     return this.#dialect
   }
@@ -249,9 +256,13 @@ export class S3Store implements ObjectStore {
     const uploads = await this.#listUploads(prefix, this.#objectParams(prefix).Key)
     if (uploads.length > 0 || this.#location.endpoint === undefined) return uploads
     // MinIO finds uploads only by their whole key, or without a prefix, which other stores may deny.
-    return this.#listUploads(prefix).catch((error) =>
+    const candidates = await this.#listUploads(prefix).catch((error) =>
       isStoreError(error, 'rejected') ? [] : Promise.reject(error),
     )
+    // That listing includes MinIO's other buckets.
+    for (const key of new Set(candidates.map((upload) => upload.key)))
+      uploads.push(...(await this.#listUploads(prefix, this.#objectParams(key).Key)))
+    return uploads
   }
 
   async #listUploads(prefix: string, Prefix?: string): Promise<UnfinishedUpload[]> {

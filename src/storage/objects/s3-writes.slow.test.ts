@@ -44,6 +44,15 @@ describe.each(Object.entries(CONTENTS))('a write of %s', (_, content) => {
     expect(s3.bucket.uploads.size).toBe(0)
   })
 
+  it('succeeds if a proxy repeats each request, including those of the probe', async () => {
+    const s3 = await ImitatedS3Server.start({ hasOpaqueEtags: true })
+    s3.intercept = (request) => void s3.bucket.apply(request)
+    const store = await openObjectStore(s3.url('p'), {}, systemEnvironment)
+    await store.put('a', content())
+    await (await store.lock('test', 0, () => {})).release()
+    expect([s3.bucket.keys(), s3.bucket.uploads.size]).toEqual([['p/a'], 0])
+  })
+
   it('fails if its retry meets other bytes of the same length', async () => {
     const { s3, store } = await setUp()
     await store.put('a', content())
@@ -84,10 +93,9 @@ it.each([
   await expect(store.put('a', [X])).rejects.toMatchObject({ kind })
 })
 
-it('fails a second write of the same bytes, and repeats a replacement', async () => {
+it('repeats a replacement', async () => {
   const { s3, store } = await setUp()
   await store.put('a', X)
-  await expect(store.put('a', X)).rejects.toMatchObject({ kind: 'exists' })
   s3.intercept = loseWrites
   await store.put('a', [X, X], undefined, await store.versionOf('a'))
   expect(`${await store.get('a', 0, 9)}`).toBe('xx')
@@ -192,11 +200,13 @@ it.each<[string, S3Habits]>([
   expect([...s3.bucket.uploads.values()].map(({ key }) => key)).toEqual(['p/other/a', 'q/packs/a'])
 })
 
-it('finds uploads that a store lists only without a prefix, and accepts that another denies this', async () => {
+it('finds its own uploads if a store lists only one key or all buckets, and accepts a denial of that', async () => {
   const { s3, store } = await setUp()
   startUploads(s3, ['p/packs/a', ...Array.from({ length: 900 }, (_, index) => `q/packs/${index}`)])
   const empty = '<ListMultipartUploadsResult><IsTruncated>false</IsTruncated></ListMultipartUploadsResult>'
-  s3.intercept = ({ query }) => (query.has('prefix') ? [200, empty] : undefined)
+  startUploads(s3, ['p/packs/of-another-bucket'])
+  s3.intercept = ({ query }) =>
+    (query.get('prefix') ?? 'p/packs/a') === 'p/packs/a' ? undefined : [200, empty]
   expect(await store.listUploads('packs/')).toMatchObject([{ key: 'packs/a' }])
   s3.intercept = ({ query }) => (query.has('prefix') ? [200, empty] : s3Error(403, 'AccessDenied'))
   expect(await store.listUploads('packs/')).toEqual([])

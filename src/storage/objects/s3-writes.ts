@@ -41,11 +41,11 @@ export class Fingerprint {
   }
 }
 
-/** Returns whether an earlier attempt of the same request, whose response was lost, may have caused `error`. */
-export function isConflictAfterRetry(error: unknown): boolean {
-  if (!(error instanceof S3ServiceException)) return false
-  const { attempts = 1, httpStatusCode = 0 } = error.$metadata
-  return attempts > 1 && CONFLICT_STATUSES.includes(httpStatusCode)
+/** Returns whether an earlier attempt may have caused `error`. A proxy can repeat a request without the SDK knowing. */
+export function isConflict(error: unknown): boolean {
+  return (
+    error instanceof S3ServiceException && CONFLICT_STATUSES.includes(error.$metadata.httpStatusCode ?? 0)
+  )
 }
 
 /** Adds what every write needs to `client`, which includes the requests of a multipart upload. */
