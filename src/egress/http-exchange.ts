@@ -32,7 +32,9 @@ export class HttpExchange implements Dispatcher.DispatchHandler, PendingRequest 
     // undici parses first, so a response that arrives in one piece costs no timer.
     queueMicrotask(() => {
       if (this.#isDecidedByStatus && !this.isSettled)
-        this.#restTimer = this.#environment.setTimer(REST_MS_MAX, () => this.#deliverHead())
+        this.#restTimer = this.#environment.setTimer(REST_MS_MAX, () => {
+          if (this.mayLinger()) this.#deliverHead()
+        })
     })
   })
   #settle: Settle | null = null
@@ -41,6 +43,8 @@ export class HttpExchange implements Dispatcher.DispatchHandler, PendingRequest 
   isQueued = false
   /** Called when undici has finished with the request. */
   onDone: () => void = () => {}
+  /** Returns whether the caller may continue while the request still holds its connection and body. */
+  mayLinger: () => boolean = () => true
   /** Called just before the request is written to its connection. */
   onSend: (head: ResponseHead) => void = () => {}
   #headers: Readonly<Record<string, string>> = {}

@@ -21,6 +21,8 @@ const UndiciClient = load('undici/lib/dispatcher/client.js') as typeof Client
 
 /** The maximum number of concurrent connections per origin. Further requests wait. */
 const CONNECTIONS_MAX = 4_096
+/** With more open requests, a stalled response keeps its caller waiting, so that the caller's limits apply. */
+const LINGERING_MAX = 100
 const CONNECT_MS_MAX = 10_000
 
 const NO_DESCRIPTOR_ERROR = Object.assign(
@@ -102,6 +104,7 @@ export class OriginPool {
   readonly #emptied = new Wakeup()
   #connectionCount = 0
   #inFlightCount = 0
+  readonly #mayLinger = () => this.#inFlightCount <= LINGERING_MAX
 
   private constructor(
     { origin, environment, scheduler, descriptors }: OriginPoolOptions,
@@ -155,6 +158,7 @@ export class OriginPool {
   #send(request: Dispatcher.DispatchOptions, exchange: HttpExchange): void {
     this.#inFlightCount++
     exchange.isQueued = false
+    exchange.mayLinger = this.#mayLinger
     exchange.onDone = () => {
       this.#inFlightCount--
       // Wait for this iteration's timers, because the queued requests may have timed out too.

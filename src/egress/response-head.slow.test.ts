@@ -186,6 +186,23 @@ describe.each(['http', 'https'])('over %s', (scheme) => {
     expect(await exchange()).toBe(other.socket)
   })
 
+  it.runIf(scheme === 'http')('keeps its caller waiting once 100 responses have stalled', async () => {
+    const { send, environment } = await start()
+    const statuses: unknown[] = []
+    for (let count = 0; count < 102; count++) {
+      const { socket, outcome } = await send({ timeoutMs: 200_000 })
+      void outcome.then((status) => statuses.push(status))
+      socket.write(LINE)
+      await settled()
+      environment.advance(1_000)
+    }
+    await settled()
+    expect(statuses).toHaveLength(100)
+    environment.advance(200_000)
+    await settled()
+    expect(statuses).toEqual(Array(102).fill(200))
+  })
+
   it('fails a cut response if the caller needs its body', async () => {
     const { socket, outcome } = await (await start()).send({ needsBody: true })
     socket.end(OK.slice(0, -1))
