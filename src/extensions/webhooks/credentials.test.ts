@@ -139,6 +139,15 @@ it('does not redact its own placeholders, which would multiply the size of a res
   })
 })
 
+it.each(['?code=a-long-secret#top', 'hooks/a-long-secret#top'])('redacts an echo of /%s', async (rest) => {
+  const inner: Partial<HttpSender> = {
+    send: async () => ({ status: 400, headers: {}, body: 'bad a-long-secret' }),
+  }
+  const url = `https://shop.example/${rest}`
+  const sender = redactingSender(inner as HttpSender, () => ({ url, topics: ['orders'] }))
+  expect(await sender.send({ responseBytesMax: 1_024 } as never)).toMatchObject({ body: `bad ${REDACTED}` })
+})
+
 it('redacts a response in a scheduled step', async () => {
   const inner: Partial<HttpSender> = {
     send: async () => ({ status: 400, headers: {}, body: 'a-toke a-token' }),

@@ -206,7 +206,8 @@ function isShortAndClean(body: string, echoes: readonly string[], bytesMax: numb
 /** Returns the encodings in which a receiver is likely to echo the credentials, longest first. */
 function echoesOf(definition: WebhookDefinition): readonly string[] {
   const echoes = new Set<string>()
-  for (const [field, value] of credentialsOf(definition)) {
+  // A fragment is not sent, so an echo of the path or query lacks it.
+  for (const [field, value] of credentialsOf({ ...definition, url: definition.url.split('#')[0]! })) {
     if (field === TLS_KEY) continue
     const decoded = field.startsWith('URL') ? new URLSearchParams(`v=${value}`).get('v')! : value
     // The last word is the token of a value such as `Bearer TOKEN`.
