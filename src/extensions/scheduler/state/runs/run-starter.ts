@@ -20,7 +20,8 @@ import {
   type StoredSchedule,
   withPendingRun,
 } from '../schedules/schedule-store.ts'
-import { withCurrentZoneData } from '../schedules/zone-correction.ts'
+import { offsetAt } from '../schedules/zone-anchor.ts'
+import { backfillTime, withCurrentZoneData } from '../schedules/zone-correction.ts'
 import type { RunDispatcher } from './run-dispatcher.ts'
 import { runEffect, scheduleDenialReason } from './run-output.ts'
 import { runIdOf, runRecord } from './run-record.ts'
@@ -122,15 +123,19 @@ export class RunStarter {
 
   #startNextBackfillRun(stored: StoredSchedule, timerId: number, context: ServiceContext): SchedulerDecision {
     const backfill = stored.progress.backfill!
-    const { nextMs, endMs, name } = backfill
+    const parsed = this.#stores.parsedSchedules.get(stored)
+    const nextMs = backfillTime(parsed, backfill)
+    // Other time zone data can move the run to the time of an earlier one, whose ID it must not get.
+    const name = nextMs < backfill.nextMs ? context.uniqueId() : backfill.name
     const run = { id: `${runIdOf(stored.id, nextMs)}-${name}`, scheduledMs: nextMs }
     const started = this.#startRun(stored, run, context, 'buffer_all')
     // The run may fit in the queue once earlier runs have finished.
     if (typeof started === 'string' || started === null)
       return this.#postpone(timerId, calendarMsOf(context) + BLOCKED_RETRY_MS)
-    const followingMs = nextRun(this.#stores.parsedSchedules.get(stored), nextMs)
-    const isFinished = followingMs === null || followingMs >= endMs
-    const remaining = isFinished ? null : { ...backfill, nextMs: followingMs }
+    const { endMs } = backfill
+    const atMs = nextRun(parsed, nextMs) ?? endMs
+    const anchor = [atMs, offsetAt(parsed, atMs), atMs] as const
+    const remaining = atMs < endMs ? { nextMs: atMs, endMs, name, anchor } : null
     return withProgress(started, stored, { ...this.#countRun(stored.progress, started), backfill: remaining })
   }
 

@@ -133,8 +133,10 @@ export function advanceAfter(
 }
 
 /** A backfill in progress: the remaining range of past times that a schedule runs for, one at a time. */
-interface Backfill {
+export interface Backfill {
   readonly nextMs: number
+  /** Has the UTC offset at `nextMs` itself. */
+  readonly anchor?: ZoneAnchor
   /** The end of the range to backfill, exclusive. */
   readonly endMs: number
   /** A unique run ID suffix that distinguishes the backfill's runs from other runs for the same times. */

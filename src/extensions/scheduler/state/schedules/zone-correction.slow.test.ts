@@ -152,3 +152,39 @@ it('does not take another zone for other data', () => {
   passUntil(fixture, '11T00:00')
   expect(runsOf(fixture)).toEqual(['10T16:00', '10T17:00'])
 })
+
+describe.each([
+  ['PST8', 'MST7'],
+  ['MST7', 'PST8'],
+])('if %s becomes %s', (before, after) => {
+  const first = before === 'PST8' ? '17:00' : '16:00'
+
+  it.each([
+    ['0 9 * * *', 0, 3],
+    ['0 9 * * *', 1, 3],
+    ['0 9,10 * * *', 1, 6],
+    ['0 9,10 * * *', 2, 6],
+  ])('a backfill of %s that has started %i runs has %i in total', (pattern, startedCount, count) => {
+    const fixture = start(before, '10T00:00', { pattern })
+    fixture.execute({ kind: 'backfill', id: 'a', firstMs: at(`05T${first}`), endMs: at('08T00:00') })
+    fixture.pass(100)
+    // The leader fails before the later runs reach its log.
+    const { events } = fixture.scheduler
+    const steps = events.filter((event) => event.kind === 'progress-updated' && event.progress.backfill)
+    events.length = events.indexOf(steps[startedCount]!) + 1
+    fixture.fired.length = startedCount
+    failOver(fixture, after)
+    const ids = fixture.fired.map(({ runId }) => runId)
+    expect([ids.length, new Set(ids).size]).toEqual([count, count])
+  })
+
+  it.each(['10T15:30', '10T16:30', '10T17:30'])('at %s, a join of two schedules runs once a day', (time) => {
+    const fixture = start(before, '09T00:00')
+    fixture.put('b', { pattern: '0 9 * * *', zone: 'Test/City' })
+    fixture.put('c', { pattern: '@manually', depends_on: { all: [{ id: 'a' }, { id: 'b' }] } })
+    passUntil(fixture, time)
+    failOver(fixture, after)
+    passUntil(fixture, '12T00:00')
+    expect(fixture.newRuns('c').map((ms) => new Date(ms).getUTCDate())).toEqual([9, 10, 11])
+  })
+})

@@ -2,12 +2,15 @@ import { dueTime, nextRun } from '../../cron/next-run.ts'
 import type { ParsedSchedule } from '../../cron/parsed-schedule.ts'
 import { isInFiredRange, nextUnfiredRun } from './fired-ranges.ts'
 import { MISFIRE_THRESHOLD_MS } from './misfire-resolver.ts'
-import type { ScheduleProgress } from './schedule-store.ts'
+import type { Backfill, ScheduleProgress } from './schedule-store.ts'
 import { hasLocalTimes, isRunTime, movedTime, offsetAt, type ZoneAnchor } from './zone-anchor.ts'
 
 const HOUR_MS = 3_600_000
 /** The changes of an offset that are tried for a schedule without a valid anchor, in hours. */
 const SHIFTS = [0, -1, 1, -0.5, 0.5, -2, 2, -3, 3]
+
+const shiftOf = (parsed: ParsedSchedule, storedMs: number) =>
+  SHIFTS.find((hours) => isRunTime(parsed, storedMs + hours * HOUR_MS))
 
 /** Infers an anchor from the distance between a stored run time and the nearest one under the current data. */
 function inferAnchor(parsed: ParsedSchedule, progress: ScheduleProgress, nowMs: number): ZoneAnchor | null {
@@ -15,8 +18,7 @@ function inferAnchor(parsed: ParsedSchedule, progress: ScheduleProgress, nowMs: 
   // A run from before `sinceMs` belongs to the schedule's previous pattern.
   if (nextMs === null || nextMs <= sinceMs || isRunTime(parsed, nextMs)) return null
   const afterMs = Math.max(lastMs ?? 0, sinceMs, Math.min(nowMs, nextMs) - Math.max(...SHIFTS) * HOUR_MS)
-  const storedMs = afterMs === lastMs ? lastMs : nextMs
-  const hours = SHIFTS.find((shift) => isRunTime(parsed, storedMs + shift * HOUR_MS))
+  const hours = shiftOf(parsed, afterMs === lastMs ? lastMs : nextMs)
   return hours === undefined ? null : [afterMs, offsetAt(parsed, afterMs) + hours * 3_600, nextMs]
 }
 
@@ -46,4 +48,12 @@ export function withCurrentZoneData(
     catchUpUntilMs: isMissed ? catchUpUntilMs : Math.max(catchUpUntilMs, nowMs),
     anchor: [anchor[0], anchor[1], nextMs],
   }
+}
+
+/** Returns the time of a backfill's next run under the current time zone data. */
+export function backfillTime(parsed: ParsedSchedule, { nextMs, anchor }: Backfill): number {
+  if (!hasLocalTimes(parsed)) return nextMs
+  return anchor?.[2] === nextMs
+    ? movedTime(parsed, anchor)
+    : nextMs + (shiftOf(parsed, nextMs) ?? 0) * HOUR_MS
 }
