@@ -119,20 +119,17 @@ export const destinations: FuzzTarget = {
     inputs.set('url', Buffer.from(text))
     const destination = parseDestination(text)
     const url = urlOf(text)
-    // In a normalized URL, an @ before the path always indicates credentials.
-    const isUsable =
-      text.length <= URL_MAX &&
-      /^https?:\/\/[^/?#@]*(?:[/?][^#]*)?#?$/.test(url?.href ?? '') &&
-      hasValidHost(url!)
+    const isUsable = text.length <= URL_MAX && /^https?:/.test(url?.href ?? '') && hasValidHost(url!)
     invariant(isUsable === (typeof destination !== 'string'), `${text}: expected usable to be ${isUsable}`)
     const address =
       random.chance(0.5) || typeof destination === 'string' ? randomAddress(random) : literalIn(url!)
     const outcome = typeof destination === 'string' ? 'refused' : 'taken'
     if (typeof destination !== 'string') {
       const actualUrl = new URL(destination.origin + destination.path)
+      // In a normalized URL, an @ before the path always ends a login.
       const expectedUrl = url!.href
-        .replace(/#$/, '')
-        .replace(/^([^?]*)\?$/, '$1')
+        .replace(/#.*/s, '')
+        .replace(/^(https?:\/\/)[^/]*@/, '$1')
         .replace(/^(https?:\/\/[^/:]*)\.(?=[:/])/, '$1')
       invariant(actualUrl.href === expectedUrl, `${text} was parsed as ${actualUrl.href}`)
       invariant(
