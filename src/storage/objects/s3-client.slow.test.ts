@@ -221,8 +221,19 @@ it.each([
   [502, 'unavailable'],
 ])("reports a proxy's page with status %i as %s", async (status, kind) => {
   const server = await ImitatedS3Server.start()
+  vi.stubEnv('AWS_MAX_ATTEMPTS', '1')
   server.intercept = () => [status, '<html><hr>sorry']
   expect(await outcomeOf(await open(server.url('p')))).toBe(kind)
+})
+
+it('repeats a request until an outage of a second has ended', async () => {
+  const server = await ImitatedS3Server.start()
+  let endMs: number | undefined
+  server.intercept = () => {
+    endMs ??= performance.now() + 1_000
+    return performance.now() < endMs ? s3Error(503, 'ServiceUnavailable') : undefined
+  }
+  expect(await outcomeOf(await open(server.url('p')))).toBe('ok')
 })
 
 it("signs with the store's time if the clocks differ", async () => {

@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream'
 import { S3Client, S3ServiceException } from '@aws-sdk/client-s3'
 import { loadConfig, NODE_REGION_CONFIG_FILE_OPTIONS, NODE_REGION_CONFIG_OPTIONS } from '@smithy/core/config'
-import { NODE_MAX_ATTEMPT_CONFIG_OPTIONS, StandardRetryStrategy } from '@smithy/core/retry'
+import { ConfiguredRetryStrategy, NODE_MAX_ATTEMPT_CONFIG_OPTIONS } from '@smithy/core/retry'
 import type { Environment } from '../../base/environment.ts'
 import { StoreError, sanitizeForTerminal } from './object-store.ts'
 import { LISTING_BYTES_MAX, readDocument } from './s3-responses.ts'
@@ -24,8 +24,9 @@ const CONNECT_TIMEOUT_MS = 10_000
 const IDLE_TIMEOUT_MS = 60_000
 /** The region of the first request if none is configured. The response names the bucket's region if that differs. */
 const DEFAULT_REGION = 'us-east-1'
-/** With the SDK's 3, the random backoff often ends before Cloudflare R2 allows a key's next write, after a second. */
 const ATTEMPTS_MAX = 5
+/** Spreads five attempts over 5 s. The SDK's delays end within a second, before a restart or Cloudflare R2's write limit does. */
+const retryDelayMs = (failureCount: number): number => Math.min(50 * failureCount ** 3, 20_000)
 /** The client passes its options to the credential providers, which would read each file only once. */
 const CREDENTIAL_OPTIONS = { ignoreCache: true }
 /** How long another program may take to renew credentials that the store has begun to reject. */
@@ -97,7 +98,8 @@ export function createS3Client(location: S3Location, environment: Environment): 
     ...CREDENTIAL_OPTIONS,
   })
   // A shared strategy stops all retries after 35 failures, and counts a write that meets its first attempt as one.
-  client.config.retryStrategy = async () => new StandardRetryStrategy(client.config.maxAttempts)
+  client.config.retryStrategy = async () =>
+    new ConfiguredRetryStrategy(client.config.maxAttempts, retryDelayMs)
   // The SDK's followRegionRedirects repeats the redirect for every request, and ignores AuthorizationHeaderMalformed.
   // The SDK also never reloads credentials that have no expiry, such as those in a file.
   client.middlewareStack.add(
