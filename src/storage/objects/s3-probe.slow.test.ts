@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { ImitatedS3Server } from '../../../test/support/fakes/imitated-s3-server.ts'
 import { s3Error } from '../../../test/support/fakes/s3-bucket.ts'
 import { S3_HABITS, type S3Habits } from '../../../test/support/fakes/s3-habits.ts'
@@ -92,6 +92,7 @@ it('probes a refused store only every 10 minutes', async () => {
 
 it('probes again after an outage', async () => {
   const { s3, store } = await setUp()
+  vi.stubEnv('AWS_MAX_ATTEMPTS', '2')
   s3.intercept = ({ headers }) => (headers['if-match'] ? s3Error(500, 'InternalError') : undefined)
   await expect(store.probe()).rejects.toMatchObject({ kind: 'unavailable' })
   s3.intercept = () => undefined

@@ -44,7 +44,7 @@ it('keeps a broker, a schedule and a follower running if the credentials file is
       io.interrupt()
       await exited
     })
-    return (text: string) => vi.waitFor(() => expect(io.notes.join('\n')).toContain(text), WAIT)
+    return (text: string | RegExp) => vi.waitFor(() => expect(io.notes.join('\n')).toMatch(text), WAIT)
   }
   const repository = server.url('repository')
   const untilScheduleLogs = start(`schedule ${repository} --every 1s --http ${new URL(broker.httpUrl).host}`)
@@ -55,12 +55,11 @@ it('keeps a broker, a schedule and a follower running if the credentials file is
   server.intercept = ({ headers }) =>
     headers['x-amz-security-token'] === 'second' ? undefined : s3Error(400, 'ExpiredToken')
   await Promise.all([untilScheduleLogs('ExpiredToken'), untilFollowerLogs('ExpiredToken')])
-  const next = server.bucket.keys('repository/backups/').length + 1
   await produce(client, 't', batchOf(['new record']))
   renew('second')
 
-  await untilScheduleLogs(`created backup ${next}`)
-  await untilFollowerLogs(`applied backup ${next}`)
+  await untilScheduleLogs(/ExpiredToken.*created backup/s)
+  await untilFollowerLogs(/ExpiredToken.*applied backup/s)
   const isArchived = () =>
     server.bucket.keys('archive/').some((key) => server.bucket.objects.get(key)!.bytes.includes('new record'))
   await vi.waitFor(() => expect(isArchived()).toBe(true), WAIT)
