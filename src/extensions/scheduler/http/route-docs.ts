@@ -1,4 +1,5 @@
 const NEXT = '2026-12-25T01:30:00.000Z'
+const NEXT_LOCAL = '2026-12-25T02:30:00+01:00'
 const LAST = '2026-12-24T01:30:00.000Z'
 const DEFINITION = {
   pattern: '30 2 * * *',
@@ -81,7 +82,9 @@ export const SCHEDULER_ROUTE_DOCS = {
       "Returns a schedule's next run times, taking the time zone, exclusions and jitter into account.",
     example: {
       parameters: { id: 'report', n: 1 },
-      response: { runs: [{ run_id: `report@${NEXT}`, scheduled_for: NEXT, due: NEXT }] },
+      response: {
+        runs: [{ run_id: `report@${NEXT}`, scheduled_for: NEXT, due: NEXT, due_local: NEXT_LOCAL }],
+      },
     },
   },
   previewCron: {
@@ -90,7 +93,7 @@ export const SCHEDULER_ROUTE_DOCS = {
       'Returns the next run times of a pattern without saving a schedule. An invalid pattern also returns 200, with the reason in `error`.',
     example: {
       parameters: { pattern: DEFINITION.pattern, zone: DEFINITION.zone },
-      response: { times: [NEXT], error: null },
+      response: { times: [NEXT], local_times: [NEXT_LOCAL], error: null },
     },
   },
   pauseSchedule: {
