@@ -236,7 +236,7 @@ it('can close after an oversized HTTPS response', async () => {
   await fixture.sender.close()
 })
 
-it('fails a request after more than 20 informational responses', async () => {
+it('fails a request after more than 32 KiB of informational responses', async () => {
   const earlyHints = 'HTTP/1.1 103 Early Hints\r\n\r\n'
   const after = (count: number) =>
     listen(
@@ -246,8 +246,8 @@ it('fails a request after more than 20 informational responses', async () => {
       }),
     )
   const fixture = createFixture()
-  expect(await fixture.outcome(`http://127.0.0.1:${await after(20)}/`)).toBe(200)
-  expect(await fixture.outcome(`http://127.0.0.1:${await after(21)}/`)).toBe('network_error')
+  expect(await fixture.outcome(`http://127.0.0.1:${await after(1_000)}/`)).toBe(200)
+  expect(await fixture.outcome(`http://127.0.0.1:${await after(1_200)}/`)).toBe('network_error')
 })
 
 it('never sends a request that times out during the DNS lookup', async () => {
