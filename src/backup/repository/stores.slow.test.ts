@@ -83,7 +83,7 @@ for (const [name, open] of Object.entries(stores)) {
       const store = await open()
       const parts = [1, 2, 3].map((value) => Buffer.alloc(4_000_000, value))
       await store.put('c/t/1', parts)
-      await expect(store.put('c/t/1', parts)).rejects.toMatchObject({ kind: 'exists' })
+      await expect(store.put('c/t/1', parts.toReversed())).rejects.toMatchObject({ kind: 'exists' })
       expect([...(await store.get('c/t/1', 7_999_999, 2))]).toEqual([2, 3])
     })
 
