@@ -69,7 +69,7 @@ export function countBy<Value>(values: Iterable<Value>): Map<Value, number> {
  * Binary search: returns the index of the first item for which `isBefore` is false, or the array's length.
  * All items for which `isBefore` is true must come first.
  */
-export function partitionPoint<Item>(items: readonly Item[], isBefore: (item: Item) => boolean): number {
+export function partitionPoint<Item>(items: ArrayLike<Item>, isBefore: (item: Item) => boolean): number {
   let low = 0
   let high = items.length
   while (low < high) {

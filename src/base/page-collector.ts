@@ -11,8 +11,8 @@ export interface PageRequest {
 const CANDIDATES_FACTOR = 4
 
 /**
- * Selects one sorted page from names that arrive in any order. This avoids a sorted index, which for a
- * million names would use more memory than the names.
+ * Selects one sorted page from names that arrive in any order. Each page costs a pass over all names, so keep a
+ * collection that can be large in a `SortedStateMap`.
  */
 export class PageCollector {
   readonly #page: PageRequest

@@ -168,7 +168,6 @@ export class CounterRouter {
     const found: CounterEntry[] = []
     const page = { prefix, after, limit }
     const origin = request === undefined ? null : { principal: request.principal }
-    // Query the state machines one at a time, because each scans all of its counter names.
     for (const key of this.#port.allPartitions) {
       const reply = await this.#port.submit(key, { kind: 'page', namespace, page }, origin)
       if (isRejected(reply)) return reply

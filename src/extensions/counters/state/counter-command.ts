@@ -1,6 +1,5 @@
 import type { Int64 } from '../../../base/int64.ts'
 import type { PageRequest } from '../../../base/page-collector.ts'
-import type { Steps } from '../../../base/time-slice.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { RoutePort } from '../../../state-machine/service/define-service.ts'
 import type { SourceTopic } from '../../../state-machine/service/input/source-topics.ts'
@@ -27,16 +26,8 @@ export type CounterCommand =
    * `replyTo`.
    */
   | { readonly kind: 'watch'; readonly namespace: string; readonly name: string; readonly replyTo?: number }
-  /**
-   * Lists a page of the counters in a namespace. `inProgress` is set if the scan continues from an earlier
-   * event loop iteration.
-   */
-  | {
-      readonly kind: 'page'
-      readonly namespace: string
-      readonly page: PageRequest
-      readonly inProgress?: { readonly scan: Steps<CounterEntry[]>; readonly replyTo: number }
-    }
+  /** Lists a page of the counters in a namespace. */
+  | { readonly kind: 'page'; readonly namespace: string; readonly page: PageRequest }
   /** Lists a page of counter namespaces. */
   | { readonly kind: 'namespaces'; readonly page: PageRequest }
   /** Starts tracking time-window sums for a counter. */

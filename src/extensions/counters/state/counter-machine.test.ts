@@ -1,10 +1,10 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { expectCheckpointEquivalence } from '../../../../test/support/checkers/checkpoint-equivalence.ts'
 import { fakeServiceContext } from '../../../../test/support/fakes/service-context.ts'
 import { throughCodec } from '../../../../test/support/fixtures/counter-fixture.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
-import { END_OF_ITERATION } from '../../../state-machine/state-machine.ts'
+import { StateMap } from '../../../state-machine/state-map.ts'
 import type { CounterChange } from './counter-change-batch.ts'
 import type { CounterCommand, CounterReply } from './counter-command.ts'
 import type { CounterEvent } from './counter-event.ts'
@@ -29,16 +29,11 @@ function runIteration(machine: CounterMachine, ...commands: readonly CounterComm
 const readCounter = (machine: CounterMachine, name: string) =>
   machine.query({ namespace: 'web', name, source: null, windowS: 3_600 }, fakeServiceContext())
 
-/** Requests a page of counters and fires continuation timers until the reply arrives. */
 function listPage(machine: CounterMachine, prefix = '', after = '', limit = 100) {
   const page = { prefix, after, limit }
-  let decision = machine.decide({ kind: 'page', namespace: 'web', page }, 3, fakeServiceContext())
-  while (decision.replies === undefined) {
-    const [timer] = decision.timers!
-    decision = machine.decide((timer as { command: CounterCommand }).command, -1, fakeServiceContext())
-  }
+  const decision = machine.decide({ kind: 'page', namespace: 'web', page }, 3, fakeServiceContext())
   expect(decision.replies).toEqual([{ requestId: 3, reply: { counts: expect.any(Array) } }])
-  return decision.replies[0]!.reply as Extract<CounterReply, { counts: unknown }>
+  return decision.replies![0]!.reply as Extract<CounterReply, { counts: unknown }>
 }
 
 describe('CounterMachine', () => {
@@ -108,18 +103,17 @@ describe('CounterMachine', () => {
     expect(machine.decide(thousand, 3, fakeServiceContext())).toMatchObject({ replies: { length: 4 } })
   })
 
-  it('spreads a large listing over several event loop iterations', () => {
+  it('returns a page of counters without scanning the namespace', () => {
     const machine = new CounterMachine()
     const counts = Array.from({ length: 9_000 }, (_, index) => [`n${index}`, index] as const)
     machine.apply({ kind: 'counted', namespace: 'web', counts })
-    const page = { prefix: '', after: '', limit: 2 }
-    const { replies, timers } = machine.decide(
-      { kind: 'page', namespace: 'web', page },
-      3,
-      fakeServiceContext(),
+    const scans = (['entries', 'checkpointEntries'] as const).map((name) =>
+      vi.spyOn(StateMap.prototype, name),
     )
-    expect([replies, timers]).toEqual([undefined, [expect.objectContaining({ delayMs: END_OF_ITERATION })]])
-    expect(listPage(machine, 'n89', 'n8998')).toEqual({ counts: [['n8999', 8_999]] })
+    const page = listPage(machine, 'n89', 'n8998')
+    const scanCounts = scans.map((spy) => spy.mock.calls.length)
+    for (const spy of scans) spy.mockRestore()
+    expect([page, scanCounts]).toEqual([{ counts: [['n8999', 8_999]] }, [0, 0]])
   })
 
   it('replies to catch-up when the end offsets are reached, or times out after 5 s', () => {

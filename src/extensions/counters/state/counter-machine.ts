@@ -21,8 +21,8 @@ import {
   timerOnly,
 } from '../../../state-machine/service/service-machine.ts'
 import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
+import { SortedStateMap } from '../../../state-machine/sorted-state-map.ts'
 import { END_OF_ITERATION } from '../../../state-machine/state-machine.ts'
-import { StateMap } from '../../../state-machine/state-map.ts'
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
 import { INCREMENTS_METRIC, SKETCHES_METRIC, SKIPPED_RECORDS_METRIC } from '../counter-metrics.ts'
 import { AuxiliaryStore } from './auxiliary-store.ts'
@@ -35,7 +35,6 @@ import {
 } from './counter-change-batch.ts'
 import type { CounterCommand, CounterQuery, CounterReply, CounterValue } from './counter-command.ts'
 import { CHECKPOINT_ENTRIES_MAX, type CounterEvent, countedEvent } from './counter-event.ts'
-import { scanCounterPage } from './counter-page-scan.ts'
 import { ExpirationScheduler } from './expiration/expiration-scheduler.ts'
 import { expireIdleCounters, firstExpiryTimer } from './expiration/idle-expiry.ts'
 import { INCREMENT_RECEIPTS } from './increment-receipts.ts'
@@ -53,7 +52,6 @@ import { WINDOW_SUMS_BASE_BYTES } from './windows/window-sums.ts'
 
 type Decision = ServiceDecision<CounterCommand, CounterEvent, CounterReply>
 type ChangeCommand = Extract<CounterCommand, { kind: 'change' }>
-type PageCommand = Extract<CounterCommand, { kind: 'page' }>
 type CatchUpCommand = Extract<CounterCommand, { kind: 'catch-up' }>
 
 /**
@@ -84,7 +82,7 @@ export class CounterMachine
   readonly status: StatusCapability = this
   readonly rows: RowCapability<CounterCommand, CounterEvent, CounterReply> = this
   readonly receipts = INCREMENT_RECEIPTS
-  readonly #namespaces = new StateMap<string, NamespaceState>()
+  readonly #namespaces = new SortedStateMap<NamespaceState>()
   readonly #memory: MemoryPool
   readonly #timeline: number
   readonly #reservations: MemoryReservations
@@ -117,7 +115,10 @@ export class CounterMachine
   decide(command: CounterCommand, requestId: number, context: ServiceContext): Decision {
     if (command.kind === 'flush') return this.#flush(context)
     if (command.kind === 'catch-up') return this.#catchUp(command, requestId, context)
-    if (command.kind === 'page') return this.#page(command, requestId)
+    if (command.kind === 'page')
+      return replyWith(requestId, {
+        counts: this.#namespaces.get(command.namespace)?.counts.page(command.page) ?? [],
+      })
     if (command.kind === 'namespaces')
       return replyWith(requestId, { namespaces: namespacePage(this.#namespaces, command.page) })
     if (command.kind === 'track-windows')
@@ -280,21 +281,6 @@ export class CounterMachine
     this.#queued = []
     this.#queuedWeight = 0
     return { events: [...batch.events(context.wallMs), ...this.#reservations.release()], replies }
-  }
-
-  #page(command: PageCommand, requestId: number): Decision {
-    const { inProgress, namespace, page } = command
-    const scan = inProgress?.scan ?? scanCounterPage(this.#namespaces.get(namespace), page)
-    const replyTo = inProgress?.replyTo ?? requestId
-    const step = scan.next()
-    if (step.done) return replyWith(replyTo, { counts: step.value })
-    const nextCommand: CounterCommand = { ...command, inProgress: { scan, replyTo } }
-    return timerOnly({
-      key: `page ${replyTo}`,
-      delayMs: END_OF_ITERATION,
-      command: nextCommand,
-      queue: namespace,
-    })
   }
 
   query(query: CounterQuery, context: ServiceContext): CounterValue {

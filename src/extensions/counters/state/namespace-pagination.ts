@@ -1,5 +1,5 @@
-import { PageCollector, type PageRequest } from '../../../base/page-collector.ts'
-import type { StateMap } from '../../../state-machine/state-map.ts'
+import type { PageRequest } from '../../../base/page-collector.ts'
+import type { SortedStateMap } from '../../../state-machine/sorted-state-map.ts'
 import type { NamespaceState } from './namespace-state.ts'
 import type { NamespaceSettings } from './settings/namespace-settings.ts'
 
@@ -12,20 +12,14 @@ export interface NamespaceSummary {
   readonly settings: NamespaceSettings | null
 }
 
-/**
- * Returns a page of the counter namespaces on one partition. The memory limit keeps them few enough to scan
- * in one step.
- */
+/** Returns a page of the counter namespaces on one partition. */
 export function namespacePage(
-  namespaces: StateMap<string, NamespaceState>,
+  namespaces: SortedStateMap<NamespaceState>,
   page: PageRequest,
 ): readonly NamespaceSummary[] {
-  const names = new PageCollector(page)
-  for (const [name] of namespaces.entries()) names.add(name)
-  return names.sortedNames().map((name) => {
-    const { counts, settings } = namespaces.get(name)!
-    return { name, count: counts.size, settings: settings?.config ?? null }
-  })
+  return namespaces
+    .page(page)
+    .map(([name, { counts, settings }]) => ({ name, count: counts.size, settings: settings?.config ?? null }))
 }
 
 /**

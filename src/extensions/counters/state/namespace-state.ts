@@ -1,6 +1,7 @@
 import type { Int64 } from '../../../base/int64.ts'
 import { type MemoryAccount, MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
 import type { SlidingHyperLogLog } from '../../../base/sketch/sliding-hyperloglog.ts'
+import { SortedStateMap } from '../../../state-machine/sorted-state-map.ts'
 import { StateMap } from '../../../state-machine/state-map.ts'
 import type { CounterExpiration } from './expiration/counter-expiration.ts'
 import type { ChangeFeed } from './multi-cluster/change-feed.ts'
@@ -41,7 +42,7 @@ const NOTHING_INHERITED: readonly InheritedValues[] = []
 /** The in-memory state of one counter namespace on one partition. All maps are keyed by counter name. */
 export class NamespaceState {
   readonly name: string
-  readonly counts = new StateMap<string, Int64>()
+  readonly counts = new SortedStateMap<Int64>()
   /**
    * The time-window sums of counters that were queried with a window, or of all counters if the `windows`
    * setting is on.

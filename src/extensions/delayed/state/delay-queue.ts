@@ -6,7 +6,7 @@ import { partitionKey } from '../../../state-machine/service/output-buffer/outpu
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
 import { delayQueueKey } from '../manifest.ts'
 import type { RecordCopies, RecordsPendingEvent } from './delayed-event.ts'
-import { OffsetTable } from './offset-table.ts'
+import { compareRows, OffsetTable, type Row } from './offset-table.ts'
 
 const CHECKPOINT_EVENT_RECORDS_MAX = 1_000
 /** Maximum pending records that one event removes, which keeps the work to a few milliseconds. */
@@ -126,6 +126,13 @@ export class DelayQueue {
       else merged.push(copied[copy++]!, copied[copy++]!)
     }
     return merged
+  }
+
+  /** Like `rowsFrom`, but in the order of due times. See `OffsetTable.lowestValues`. */
+  rowsDueFrom(startOffset: number, first: Row, countMax: number): Row[] | null {
+    const rows = this.rows.lowestValues(first, startOffset, countMax)
+    const copied = rows && this.#copiedRows.lowestValues(first, 0, countMax)
+    return copied && [...rows, ...copied].sort(compareRows).slice(0, countMax)
   }
 
   /** Adds the event's records, and calls `onAdded` for each record that was not already pending. */

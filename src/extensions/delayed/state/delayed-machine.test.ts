@@ -55,17 +55,20 @@ function listPending(machine: DelayedMachine) {
   return machine.query(NEXT_PAGE)
 }
 
-it('lists the records that are due first, and examines a long queue in steps', () => {
+it('lists the records that are due first, and sorts a long queue once, in steps', () => {
   const { machine, enqueue } = createFixture()
   enqueue(Array.from({ length: 20_003 }, (_, offset) => [offset, 20_000 - Math.floor(offset / 2)]).flat())
   const query = { ...NEXT_PAGE, countMax: 3, first: { dueMs: 10_000, offset: 20_001 } }
+  expect(machine.query(query)).toEqual({ count: 20_003, records: [], nextOffset: 0 })
   expect(machine.query(query)).toMatchObject({
-    records: [{ offset: 19_998 }, { offset: 19_999 }, { offset: 19_996 }],
-    nextOffset: 20_000,
+    records: [{ name: '3-20001', offset: 20_001, dueMs: 10_000 }, { offset: 19_998 }, { offset: 19_999 }],
+    nextOffset: null,
   })
-  expect(machine.query({ ...query, fromOffset: 20_000 })).toEqual({
-    count: 20_003,
-    records: [{ name: '3-20001', offset: 20_001, dueMs: 10_000 }],
+  // Deliveries keep the order, so each further page takes one query.
+  for (let offset = 0; offset < 20_000; offset += 1_000)
+    machine.apply({ kind: 'completed', queue: QUEUE, offset })
+  expect(machine.query({ ...query, first: { dueMs: 19_999, offset: 0 } })).toMatchObject({
+    records: [{ offset: 2 }, { offset: 3 }, { offset: 1 }],
     nextOffset: null,
   })
   // A broker of the previous release pages by offset.

@@ -1,4 +1,3 @@
-import { partitionPoint } from '../../../base/collections.ts'
 import { type MemoryAccount, MemoryPool } from '../../../base/memory-pool.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import { DELIVER_AFTER, DELIVER_AT } from '../../../model/formats/delay-headers.ts'
@@ -44,15 +43,15 @@ interface CancelCommand {
 export type DelayedCommand = CancelCommand | RetryCommand
 
 /**
- * Requests the `countMax` records that are due first among the next `ROWS_PER_QUERY` pending records of a delay
- * topic partition, starting at `fromOffset`. `startOffset` is the partition's log start offset.
+ * Requests the `countMax` pending records of a delay topic partition that are due first. `startOffset` is the
+ * partition's log start offset. While the records are being sorted, the reply has none, and `nextOffset` is 0.
  */
 export interface PendingRecordsQuery {
   readonly queue: PartitionId
   readonly startOffset: number
   readonly fromOffset: number
   readonly countMax: number
-  /** Omits the records that sort before this one. Release 0.1 does not send it, and pages by offset. */
+  /** Omits the records that sort before this one. Release 0.1 does not send it, and pages by `fromOffset`. */
   readonly first?: DueOrder
 }
 
@@ -81,8 +80,6 @@ export type DelayedReply =
 
 type Decision = ServiceDecision<DelayedCommand, DelayedEvent, DelayedReply>
 
-/** The number of pending records that one query examines, which takes a few milliseconds at most. */
-const ROWS_PER_QUERY = 20_000
 /** The delay before retrying a due record, if the user who configured the delay topic lost a permission. */
 const DENIED_RETRY_MS = 1_000
 /** How far the clock of a producer may be ahead of the broker's and still count as the same. */
@@ -145,22 +142,17 @@ export class DelayedMachine
   query({ queue: id, startOffset, fromOffset, countMax, first }: PendingRecordsQuery): DelayedReply {
     const queue = this.#queues.get(id)
     if (queue === undefined) return { count: 0, records: [] }
-    const rows = queue.rowsFrom(startOffset, fromOffset, first === undefined ? countMax : ROWS_PER_QUERY)
-    const page: DueOrder[] = []
-    for (let index = 0; index < rows.length; index += 2) {
-      const offset = rows[index]!
-      const dueMs = rows[index + 1]!
-      if (first !== undefined && (dueMs - first.dueMs || offset - first.offset) < 0) continue
-      if (page.length === countMax && dueMs >= page.at(-1)!.dueMs) continue
-      const rank = partitionPoint(page, (other) => first === undefined || other.dueMs <= dueMs)
-      page.splice(rank, 0, { offset, dueMs })
-      if (page.length > countMax) page.pop()
+    const count = queue.countFrom(startOffset)
+    const summary = (offset: number, dueMs: number) => ({ name: queue.scheduleIdOf(offset), offset, dueMs })
+    if (first === undefined) {
+      const rows = queue.rowsFrom(startOffset, fromOffset, countMax)
+      return {
+        count,
+        records: rows.flatMap((offset, at) => (at % 2 === 0 ? summary(offset, rows[at + 1]!) : [])),
+      }
     }
-    return {
-      count: queue.countFrom(startOffset),
-      records: page.map((row) => ({ name: queue.scheduleIdOf(row.offset), ...row })),
-      ...(first && { nextOffset: rows.length === 2 * ROWS_PER_QUERY ? rows.at(-2)! + 1 : null }),
-    }
+    const rows = queue.rowsDueFrom(startOffset, [first.offset, first.dueMs], countMax)
+    return { count, records: rows?.map((row) => summary(...row)) ?? [], nextOffset: rows === null ? 0 : null }
   }
 
   /**

@@ -41,3 +41,31 @@ it('matches a sorted map after random insertions and deletions', () => {
     { numRuns: 60 },
   )
 })
+
+it('returns rows in the order of their values while rows are added and deleted', () => {
+  const table = new OffsetTable()
+  const model = new Map<number, number>()
+  const add = (offset: number) => {
+    if (table.add(offset, (offset * 7_919) % 500)) model.set(offset, (offset * 7_919) % 500)
+  }
+  const check = () => {
+    const all = [...model].sort(([a, x], [b, y]) => x - y || a - b)
+    for (const [rank, startOffset] of [
+      [0, 0],
+      [all.length >> 1, 0],
+      [7, 2_501],
+    ] as const)
+      expect(table.lowestValues(all[rank]!, startOffset, 20)).toEqual(
+        all.filter(([offset], at) => at >= rank && offset >= startOffset).slice(0, 20),
+      )
+  }
+  for (let offset = 0; offset < 6_000; offset += 2) add(offset)
+  check()
+  // Splits a full chunk, and changes only one of its halves.
+  add(2_001)
+  check()
+  for (const modulus of [7, 5, 3]) {
+    for (const offset of model.keys()) if (offset % modulus < 2 && table.delete(offset)) model.delete(offset)
+    check()
+  }
+})

@@ -1,12 +1,24 @@
+import { partitionPoint } from '../../../base/collections.ts'
+
 /** A run of rows sorted by offset. Only the first `count` array elements are in use. */
 interface Chunk {
   offsets: Float64Array
   values: Float64Array
   count: number
+  /** The row numbers, sorted by value and then by offset. Null until `lowestValues` needs them, and after an insert. */
+  byValue: Uint16Array | null
 }
+
+/** One row of an `OffsetTable`. */
+export type Row = readonly [offset: number, value: number]
+
+/** Orders rows by value, and then by offset. */
+export const compareRows = (a: Row, b: Row): number => a[1] - b[1] || a[0] - b[0]
 
 const CHUNK_ROWS_MAX = 1_024
 const CHUNK_ROWS_MIN = 16
+/** The number of chunks that one call of `lowestValues` may sort, which takes a few milliseconds. */
+const CHUNKS_SORTED_MAX = 16
 
 /**
  * A sorted map from offset to a number, such as a record's due time, at 16 bytes per row. Rows are stored in
@@ -63,6 +75,7 @@ export class OffsetTable {
     if (chunk === undefined || row >= chunk.count || chunk.offsets[row] !== offset) return false
     chunk.offsets.copyWithin(row, row + 1, chunk.count)
     chunk.values.copyWithin(row, row + 1, chunk.count)
+    chunk.byValue &&= withoutRow(chunk.byValue, row)
     chunk.count--
     this.#count--
     this.#shrink(index)
@@ -88,6 +101,38 @@ export class OffsetTable {
     return rows
   }
 
+  /**
+   * Returns the first `countMax` rows from `first` on, in the order of `compareRows`. Omits the rows before
+   * `startOffset`. Returns null if chunks remain to be sorted: call it again.
+   */
+  lowestValues(first: Row, startOffset: number, countMax: number): Row[] | null {
+    const chunks = this.#chunks.slice(Math.max(0, this.#findChunkIndex(startOffset)))
+    const unsorted = chunks.filter(({ byValue }) => byValue === null)
+    for (const chunk of unsorted.slice(0, CHUNKS_SORTED_MAX))
+      chunk.byValue = new Uint16Array(chunk.count)
+        .map((_, row) => row)
+        .sort((a, b) => chunk.values[a]! - chunk.values[b]!)
+    if (unsorted.length > CHUNKS_SORTED_MAX) return null
+    const page: Row[] = []
+    // If values fall as offsets rise, starting at the end keeps each chunk from replacing the page.
+    if (chunks.length > 1 && chunks[0]!.values[0]! > chunks.at(-1)!.values[0]!) chunks.reverse()
+    for (const { offsets, values, byValue, count } of chunks) {
+      const start = partitionPoint(
+        byValue!,
+        (row) => (values[row]! - first[1] || offsets[row]! - first[0]) < 0,
+      )
+      for (let rank = start; rank < count; rank++) {
+        const row: Row = [offsets[byValue![rank]!]!, values[byValue![rank]!]!]
+        if (page.length === countMax && compareRows(row, page.at(-1) ?? first) >= 0) break
+        if (row[0] < startOffset) continue
+        const position = partitionPoint(page, (other) => compareRows(other, row) < 0)
+        page.splice(position, 0, row)
+        if (page.length > countMax) page.pop()
+      }
+    }
+    return page
+  }
+
   /** Returns the number of rows at or after `offset`. */
   countFrom(offset: number): number {
     const first = Math.max(0, this.#findChunkIndex(offset))
@@ -110,7 +155,12 @@ export class OffsetTable {
   }
 
   #insertChunk(index: number, capacity: number): Chunk {
-    const chunk = { offsets: new Float64Array(capacity), values: new Float64Array(capacity), count: 0 }
+    const chunk = {
+      offsets: new Float64Array(capacity),
+      values: new Float64Array(capacity),
+      count: 0,
+      byValue: null,
+    }
     this.#chunks.splice(index, 0, chunk)
     return chunk
   }
@@ -121,6 +171,7 @@ export class OffsetTable {
     const next = this.#insertChunk(index + 1, CHUNK_ROWS_MAX)
     append(next, chunk, half)
     chunk.count = half
+    chunk.byValue = null
   }
 
   /**
@@ -163,6 +214,14 @@ function insertRow(chunk: Chunk, row: number, offset: number, value: number): vo
   chunk.offsets[row] = offset
   chunk.values[row] = value
   chunk.count++
+  chunk.byValue = null
+}
+
+/** Removes a row number in place, and renumbers the later rows. */
+function withoutRow(rows: Uint16Array, removed: number): Uint16Array {
+  let count = 0
+  for (const row of rows) if (row !== removed) rows[count++] = row > removed ? row - 1 : row
+  return rows.subarray(0, count)
 }
 
 /** Appends the rows of `source`, starting at index `row`, to `chunk`, which must have enough capacity. */
@@ -170,6 +229,7 @@ function append(chunk: Chunk, source: Chunk, row: number): void {
   chunk.offsets.set(source.offsets.subarray(row, source.count), chunk.count)
   chunk.values.set(source.values.subarray(row, source.count), chunk.count)
   chunk.count += source.count - row
+  chunk.byValue = null
 }
 
 function grow(chunk: Chunk): void {

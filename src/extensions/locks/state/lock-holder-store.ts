@@ -1,5 +1,7 @@
 import { getOrCreate, partitionPoint } from '../../../base/collections.ts'
 import type { MemoryPool } from '../../../base/memory-pool.ts'
+import type { PageRequest } from '../../../base/page-collector.ts'
+import { SortedStateMap } from '../../../state-machine/sorted-state-map.ts'
 import { StateMap } from '../../../state-machine/state-map.ts'
 import { type LockGrant, lockRequestBytes } from './lock-command.ts'
 
@@ -17,7 +19,7 @@ export type LockEvent =
 export class LockGrantStore {
   readonly #grants = new StateMap<number, LockGrant>()
   /** The grants of each lock, sorted by fencing token. Free locks have no entry. */
-  readonly #byName = new Map<string, LockGrant[]>()
+  readonly #byName = new SortedStateMap<LockGrant[]>()
   readonly #memory: MemoryPool
   #lastToken = 0
 
@@ -48,8 +50,9 @@ export class LockGrantStore {
     return this.#byName.get(name) ?? []
   }
 
-  names(): Iterable<string> {
-    return this.#byName.keys()
+  /** Returns one page of the names of the held locks. */
+  names(page: PageRequest): string[] {
+    return this.#byName.page(page).map(([name]) => name)
   }
 
   *all(): Iterable<LockGrant> {

@@ -1,6 +1,5 @@
 import { getOrCreate } from '../../../base/collections.ts'
 import { MemoryPool } from '../../../base/memory-pool.ts'
-import { PageCollector } from '../../../base/page-collector.ts'
 import {
   NO_CHANGE,
   replyWith,
@@ -134,9 +133,7 @@ export class LockMachine implements ServiceMachine<LockCommand, LockEvent, LockR
       const newest = holders.at(-1)?.token ?? this.#grants.lastToken
       return { kind: 'tokens', tokens: { oldest: holders[0]?.token ?? newest + 1, newest } }
     }
-    const names = new PageCollector(query.page)
-    for (const name of this.#grants.names()) names.add(name)
-    return { kind: 'locks', locks: names.sortedNames().map(state) }
+    return { kind: 'locks', locks: this.#grants.names(query.page).map(state) }
   }
 
   apply(event: LockEvent): void {

@@ -1,13 +1,13 @@
-import { PageCollector, type PageRequest } from '../../../base/page-collector.ts'
+import type { PageRequest } from '../../../base/page-collector.ts'
 import { algorithmOf } from '../../../base/rate/limit-definition.ts'
-import { StateMap } from '../../../state-machine/state-map.ts'
+import { SortedStateMap } from '../../../state-machine/sorted-state-map.ts'
 import type { LimitOverride } from '../rules/limit-override.ts'
 import type { LimitRule } from '../rules/limit-rule.ts'
 import { KeyOverride, type OverriddenLimit, rowBytesMax } from './key-override.ts'
 
 /** The overrides of one rate limit at its leader, by key. */
 export class LimitOverrides {
-  readonly byKey = new StateMap<string, KeyOverride>()
+  readonly byKey = new SortedStateMap<KeyOverride>()
   /** The overrides whose usage is not persisted yet. */
   readonly changed = new Set<KeyOverride>()
   /** The estimated memory use of all overrides. */
@@ -61,9 +61,7 @@ export class LimitOverrides {
 
   /** Returns one page of overrides, sorted by key. */
   list(page: PageRequest): readonly LimitOverride[] {
-    const keys = new PageCollector(page)
-    this.byKey.forEachValue(({ definition }) => keys.add(definition.key))
-    return keys.sortedNames().map((key) => this.byKey.get(key)!.definition)
+    return this.byKey.page(page).map(([, { definition }]) => definition)
   }
 
   /** Returns the `overrideHash` of every key. */

@@ -1,6 +1,6 @@
 import { getOrCreate } from '../../../base/collections.ts'
 import { MemoryPool } from '../../../base/memory-pool.ts'
-import { PageCollector, type PageRequest } from '../../../base/page-collector.ts'
+import type { PageRequest } from '../../../base/page-collector.ts'
 import type { StoredRow } from '../../../base/rate/keyed-limit.ts'
 import { SteadyClock } from '../../../base/rate/steady-clock.ts'
 import { type VersionCondition, validateVersionCondition } from '../../../endpoint/version-condition.ts'
@@ -17,6 +17,7 @@ import {
   timerOnly,
 } from '../../../state-machine/service/service-machine.ts'
 import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
+import { SortedStateMap } from '../../../state-machine/sorted-state-map.ts'
 import type { TimerChange } from '../../../state-machine/state-machine.ts'
 import { StateMap } from '../../../state-machine/state-map.ts'
 import type { CheckResult } from '../checks/evaluate-check.ts'
@@ -222,7 +223,7 @@ const EXPIRY_DELAY_MS_MAX = 60_000
 export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEvent, LimiterReply> {
   readonly status: StatusCapability = this
   readonly partitioning: DomainPartitioning
-  readonly #domains = new StateMap<string, StateMap<string, Limit>>()
+  readonly #domains = new SortedStateMap<StateMap<string, Limit>>()
   /** Index of the limits imported from Envoy, by domain. Rebuilt on the first check after a rule change. */
   readonly #imported = new Map<string, ImportedLimits>()
   readonly #memory: MemoryPool
@@ -279,11 +280,8 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
         return { events: [], effects: this.#eventBuffer.drain(context) }
       case 'list':
         return replyWith(requestId, this.#describeLimits(domain, command.name, context))
-      case 'domains': {
-        const names = new PageCollector(command.page)
-        for (const [name] of this.#domains.entries()) names.add(name)
-        return replyWith(requestId, { domains: names.sortedNames() })
-      }
+      case 'domains':
+        return replyWith(requestId, { domains: this.#domains.page(command.page).map(([name]) => name) })
       case 'watch': {
         if (command.requestId !== undefined)
           return replyWith(command.requestId, this.#describeLimits(domain, null, context))

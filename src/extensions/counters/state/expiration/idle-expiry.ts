@@ -1,13 +1,14 @@
 import type { ServiceContext, ServiceDecision } from '../../../../state-machine/service/service-machine.ts'
 import type { CounterTouch } from '../auxiliary-event.ts'
 import type { CounterEntry, CounterEvent } from '../counter-event.ts'
-import { NAMES_PER_STEP } from '../counter-page-scan.ts'
 import type { NamespaceState } from '../namespace-state.ts'
 import { expiryDenial } from '../settings/namespace-settings.ts'
 import type { ExpireIdleCommand } from '../settings/settings-command.ts'
 
 type Decision = ServiceDecision<ExpireIdleCommand, CounterEvent, never>
 
+/** The number of counter names scanned in one step, which takes 1 to 2 ms. */
+const NAMES_PER_STEP = 4_000
 /** The pause between two steps of a scan for idle counters. */
 const STEP_DELAY_MS = 1
 /**
