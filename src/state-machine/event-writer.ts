@@ -6,7 +6,7 @@ import { EventBatcher } from './event-batcher.ts'
 import type { HostedDecision, HostedMachine } from './hosted-machine.ts'
 import { LeadershipLostError, type MachineLog } from './machine-log.ts'
 import { RollingCheckpoint } from './rolling-checkpoint.ts'
-import type { EventCodec } from './state-machine.ts'
+import { type EventCodec, SHARED_BATCH_BYTES_MAX } from './state-machine.ts'
 
 /** A state machine's log, and how its events are stored there. */
 export interface LogSettings<Event> {
@@ -61,9 +61,9 @@ export class EventWriter<Event> {
   #isClosed = false
 
   constructor(options: EventWriterOptions<Event>) {
-    const { machine, codec } = options
+    const { machine, codec, sliceBytes = SHARED_BATCH_BYTES_MAX } = options
     this.#options = options
-    this.#batcher = new EventBatcher(codec, options.batchBytesMax, null, machine.isAtomic, options.sliceBytes)
+    this.#batcher = new EventBatcher(codec, options.batchBytesMax, null, machine.isAtomic, sliceBytes)
     const onError = (error: unknown) =>
       options.logger.error('failed to checkpoint coordinator or service state', errorFields(error))
     const checkpoint = machine.checkpoint?.bind(machine)

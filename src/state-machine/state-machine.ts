@@ -141,3 +141,6 @@ export class CodecNotLoadedError extends Error {
 export type Rejection = 'loading' | 'not-leader' | 'unavailable' | 'overloaded' | 'truncated' | 'write-fenced'
 
 export const EMPTY_DECISION: Decision<never, never, never> = { events: [], replies: [], timers: [] }
+
+/** Decisions share a batch up to this size. A larger decision has its own. */
+export const SHARED_BATCH_BYTES_MAX = 8 * 1024 * 1024

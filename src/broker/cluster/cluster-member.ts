@@ -5,6 +5,7 @@ import { anyValue } from '../../base/peer-schemas.ts'
 import { withTimeout } from '../../base/timing.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { onePerHost } from '../../model/broker/host.ts'
+import { SERVICE_MESSAGE_BYTES_MAX } from '../../model/broker/large-values.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import type { DirectoryHealth } from '../../storage/files/directory-health.ts'
 import { ROLLBACK_NAME } from '../../storage/files/file-names.ts'
@@ -25,6 +26,7 @@ import { StateMachinePartition } from '../partition/state-machine-partition.ts'
 import type { PeerIdentity } from '../peers/hello.ts'
 import { MIGRATED_FEATURE } from '../peers/hello.ts'
 import { PeerNetwork } from '../peers/peer-network.ts'
+import { PARTS_FEATURE } from '../peers/peer-requests.ts'
 import { RELAY_FEATURE } from '../peers/relays.ts'
 import type { ClusterClock } from './cluster-clock.ts'
 import type { ClusterContext } from './cluster-context.ts'
@@ -134,7 +136,12 @@ export class ClusterMember {
   static async open(context: ClusterMemberContext): Promise<ClusterMember> {
     const { options, environment, logger, replication, clusterId, directoryId } = context
     const isMigrated = (await context.fileSystem.stat(`${options.dataDirectory}/${ROLLBACK_NAME}`)) !== null
-    const features = [...HANDSHAKE_FEATURES, RELAY_FEATURE, ...(isMigrated ? [MIGRATED_FEATURE] : [])]
+    const features = [
+      ...HANDSHAKE_FEATURES,
+      RELAY_FEATURE,
+      PARTS_FEATURE,
+      ...(isMigrated ? [MIGRATED_FEATURE] : []),
+    ]
     const stoppingBrokers = new Set<number>()
     const throttle = new LogThrottle(logger, environment)
     const startCount = await readStartCount(context.fileSystem, options.dataDirectory)
@@ -146,7 +153,7 @@ export class ClusterMember {
       errorBoundary: context.errorBoundary,
       validateFeatures: (remoteFeatures) => member?.validatePeerFeatures(remoteFeatures) ?? null,
       isObsolete: (remote) => member?.isObsolete(remote) ?? false,
-      payloadBytesMax: options.get('socket.request.max.bytes'),
+      payloadBytesMax: Math.max(options.get('socket.request.max.bytes'), SERVICE_MESSAGE_BYTES_MAX),
       listener: {
         onConnected: (node) => {
           stoppingBrokers.delete(node)

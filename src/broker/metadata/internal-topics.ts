@@ -97,7 +97,7 @@ export function internalTopicSpec(
   }
 }
 
-/** The maximum batch size in a service's topic. All events of one command must fit in one batch. */
+/** The `max.message.bytes` of a service's topics. Its own log may have batches up to `SERVICE_MESSAGE_BYTES_MAX`. */
 export const SERVICE_BATCH_BYTES_MAX = 8 * 1024 * 1024
 
 /**

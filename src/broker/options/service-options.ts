@@ -1,5 +1,6 @@
 import { int, list, long, millraceOnly, splitList, string } from '../../base/options.ts'
 import { SERVICE_MANIFESTS } from '../../extensions/services.ts'
+import { VALUE_BYTES_CEILING, VALUE_BYTES_DEFAULT } from '../../model/broker/large-values.ts'
 
 const ENTRY_PATTERN = /^(?:User:)?(.+):(100|[1-9]\d?)$/
 
@@ -103,6 +104,11 @@ export const serviceOptions = millraceOnly({
     '80',
     'Percentage that one counter namespace, delay topic, job queue, webhook, rate limit domain or rate limit may take of the service memory or disk space that is available to it.',
     { min: 1, max: 100, dynamic: true },
+  ),
+  'service.value.bytes.max': int(
+    String(VALUE_BYTES_DEFAULT),
+    "Maximum size of a job's payload, a job's result or a Redis value, in bytes. The size limits of the requests that carry them follow from it. Stored values stay readable if you lower it.",
+    { min: 1_048_576, max: VALUE_BYTES_CEILING, dynamic: true },
   ),
   'time.zone.data.dir': string(
     null,

@@ -91,7 +91,8 @@ export class ConnectionPair {
     this.#connections[channel] = connection
     connection.raiseFrameLimit(frameBytesMax)
     connection.handler = this.#createHandler(channel, connection)
-    if (channel === 'control') this.#requests = new PeerRequests(connection, environment, handlers, this.node)
+    if (channel === 'control')
+      this.#requests = new PeerRequests(connection, environment, handlers, this.node, this.remote.features)
   }
 
   /**

@@ -27,6 +27,8 @@ export const TRANSPORT_FRAME_KINDS = {
   failure: 8,
   /** A message of a tunnel between two brokers that have no direct connection; see Relays. */
   relayed: 9,
+  /** A part of a large request or response; see PeerRequests. */
+  part: 10,
 } as const
 export const APPLICATION_FRAME_KIND_MIN = 16
 

@@ -4,7 +4,7 @@ import { deferred } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { anyValue, integerInRange } from '../../base/peer-schemas.ts'
 import { FrameError, TRANSPORT_FRAME_KINDS } from './frame.ts'
-import { PeerRequestError, PeerRequestRejection, PeerRequests } from './peer-requests.ts'
+import { PARTS_FEATURE, PeerRequestError, PeerRequestRejection, PeerRequests } from './peer-requests.ts'
 
 /** Exposes the state of a promise synchronously: `value` is 'pending', the result or the error. */
 function track(promise: Promise<unknown>): { value: unknown } {
@@ -209,6 +209,22 @@ describe('a request to another broker', () => {
     for (let steps = 0; finished.length <= flood.length && steps < 500; steps++) await fixture.pass(5)
     expect(finished.filter((label) => label !== 'ann')).toEqual(flood)
     expect(finished.slice(0, 4)).toContain('ann')
+  })
+
+  test('travels in parts that other clients can overtake, but not its own client', async () => {
+    const fixture = new PeerFixture()
+    const [broker1, broker2] = await fixture.pair({ features: [PARTS_FEATURE] })
+    const large = Buffer.alloc(2 * 1024 * 1024 + 1, 'abcdefg')
+    const handled: string[] = []
+    broker2.peers.serve('echo', anyValue, async (body) => {
+      handled.push(Buffer.isBuffer(body) ? 'large' : String(body))
+      return body
+    })
+    const response = track(broker1.peers.request(2, 'echo', large, 60_000, 'bob'))
+    for (const client of ['bob', 'ann']) void broker1.peers.request(2, 'echo', client, 60_000, client)
+    for (let steps = 0; response.value === 'pending' && steps < 500; steps++) await fixture.pass(5)
+    expect(handled).toEqual(['ann', 'large', 'bob'])
+    expect(large.equals(response.value as Buffer)).toBe(true)
   })
 
   test('fails if the request or response exceeds 16 MiB', async () => {

@@ -1,5 +1,5 @@
 import { AssertionError } from '../../base/assert.ts'
-import { addTo } from '../../base/collections.ts'
+import { addTo, getOrCreate } from '../../base/collections.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
 import {
   isBoundedString,
@@ -8,6 +8,7 @@ import {
   truncatePeerMessage,
 } from '../../base/peer-schemas.ts'
 import { RoundRobin } from '../../base/round-robin.ts'
+import { SERVICE_MESSAGE_BYTES_MAX } from '../../model/broker/large-values.ts'
 import { type Frame, FrameError, packr, TRANSPORT_FRAME_KINDS } from './frame.ts'
 import type { FrameConnection } from './frame-connection.ts'
 
@@ -32,6 +33,8 @@ const NON_MEMBER_BODY_BYTES_MAX = 1024 * 1024
 /** A message up to this size is its frame's header. A larger one is the payload, which is sent without a copy. */
 const INLINE_BYTES_MAX = 8 * 1024
 const EMPTY_HEADER = packr.pack([])
+/** The feature of a broker that accepts a forwarded message in parts, up to SERVICE_MESSAGE_BYTES_MAX. */
+export const PARTS_FEATURE = 'parts'
 
 /**
  * Why an inter-broker request failed:
@@ -127,13 +130,18 @@ interface PendingRequest {
  *     request    [id, name, body, client or null]
  *     response   [id, body]
  *     failure    [id, rejection, message]
+ *
+ * A large forwarded message travels in parts, each with the header [kind, id, total bytes]. Raft's heartbeats and
+ * other clients' messages are sent between them.
  */
 export class PeerRequests implements RequesterConnection {
   readonly #connection: FrameConnection
   readonly #environment: Environment
   readonly #handlers: PeerRequestHandlers
   readonly #from: number | null
-  readonly #bodyBytesMax: number
+  readonly #acceptsParts: boolean
+  /** The messages whose last part has not arrived, by kind and id. */
+  readonly #partial = new Map<string, { readonly message: Buffer; end: number }>()
   readonly #pending = new Map<number, PendingRequest>()
   readonly #closeCallbacks = new Set<() => void>()
   /** The number of in-flight requests by limit key. */
@@ -147,12 +155,13 @@ export class PeerRequests implements RequesterConnection {
     environment: Environment,
     handlers: PeerRequestHandlers,
     from: number | null,
+    peerFeatures: readonly string[] = [],
   ) {
     this.#connection = connection
     this.#environment = environment
     this.#handlers = handlers
     this.#from = from
-    this.#bodyBytesMax = from === null ? NON_MEMBER_BODY_BYTES_MAX : BODY_BYTES_MAX
+    this.#acceptsParts = peerFeatures.includes(PARTS_FEATURE)
     this.#forwarded = new RoundRobin(
       environment,
       FORWARDING_SLICE_MS,
@@ -177,8 +186,8 @@ export class PeerRequests implements RequesterConnection {
           `cannot send the ${name} request: too many inter-broker requests are in flight`,
         )
       const id = ++this.#lastId
-      const message = packr.pack([id, name, body, queue])
-      if (message.length > this.#bodyBytesMax)
+      const message = encodeMessage([id, name, body, queue])
+      if (message.length > this.#bodyBytesMax(queue))
         throw new PeerRequestError('too-large', `the inter-broker ${name} request is too large`)
       const environment = this.#environment
       const timer = queue === null ? environment.setTimer(timeoutMs, () => this.#timeOut(id)) : null
@@ -188,7 +197,7 @@ export class PeerRequests implements RequesterConnection {
       if (queue === null) this.#send(TRANSPORT_FRAME_KINDS.request, message)
       else
         this.#forwarded.add(queue, () => {
-          if (this.#pending.has(id)) this.#send(TRANSPORT_FRAME_KINDS.request, message)
+          if (this.#pending.has(id)) this.#sendInParts(TRANSPORT_FRAME_KINDS.request, id, message, queue)
         })
     })
   }
@@ -205,8 +214,32 @@ export class PeerRequests implements RequesterConnection {
     this.#forwarded.run()
   }
 
-  /** Handles an incoming request, response or failure frame. */
-  handleFrame({ kind, fields, bytes }: Frame): void {
+  /** Handles an incoming request, response, failure or part frame. */
+  handleFrame(frame: Frame): void {
+    if (frame.kind === TRANSPORT_FRAME_KINDS.part) this.#handlePart(frame)
+    else this.#handleMessage(frame)
+  }
+
+  #handlePart({ fields: [kind, id, totalBytes], bytes, release }: Frame): void {
+    if (
+      !isIntegerAtLeast(kind, 0) ||
+      !isIntegerAtLeast(totalBytes, 1) ||
+      totalBytes > SERVICE_MESSAGE_BYTES_MAX
+    )
+      throw new FrameError('a part of an inter-broker message has an invalid header')
+    const key = `${kind} ${id}`
+    const partial = getOrCreate(this.#partial, key, () => ({
+      message: Buffer.allocUnsafe(totalBytes),
+      end: 0,
+    }))
+    partial.end += bytes.copy(partial.message, partial.end)
+    release?.()
+    if (partial.end < partial.message.length) return
+    this.#partial.delete(key)
+    this.#handleMessage({ kind, fields: [], bytes: partial.message, release: null })
+  }
+
+  #handleMessage({ kind, fields, bytes }: Frame): void {
     const [id, second, third, client] = bytes.length === 0 ? fields : decodeMessage(bytes)
     if (!isIntegerAtLeast(id, 1)) throw new FrameError('an inter-broker request or response has no id')
     if (kind === TRANSPORT_FRAME_KINDS.request) {
@@ -257,8 +290,8 @@ export class PeerRequests implements RequesterConnection {
           )
         const result = await route.handler(body, this.#from, this)
         // A result shares its memory with the service's state until it is encoded.
-        if (queue === null) this.#respond(id, name, result)
-        else this.#forwarded.add(queue, () => this.#respond(id, name, result), true)
+        if (queue === null) this.#respond(id, name, result, null)
+        else this.#forwarded.add(queue, () => this.#respond(id, name, result, queue), true)
       } catch (error) {
         this.#respondWithError(id, name, error)
       }
@@ -266,12 +299,13 @@ export class PeerRequests implements RequesterConnection {
     }
   }
 
-  #respond(id: number, name: string, result: unknown): void {
+  #respond(id: number, name: string, result: unknown, queue: string | null): void {
     try {
-      const response = packr.pack([id, result])
-      if (response.length > this.#bodyBytesMax)
+      const response = encodeMessage([id, result])
+      if (response.length > this.#bodyBytesMax(queue))
         this.#reject(id, 'too-large', `the response to the inter-broker ${name} request is too large`)
-      else this.#sendResponseFrame(TRANSPORT_FRAME_KINDS.response, response)
+      else if (queue === null) this.#sendResponseFrame(TRANSPORT_FRAME_KINDS.response, response)
+      else this.#sendInParts(TRANSPORT_FRAME_KINDS.response, id, response, queue)
     } catch (error) {
       this.#respondWithError(id, name, error)
     }
@@ -301,6 +335,24 @@ export class PeerRequests implements RequesterConnection {
     else this.#send(kind, message)
   }
 
+  #bodyBytesMax(queue: string | null): number {
+    if (this.#from === null) return NON_MEMBER_BODY_BYTES_MAX
+    return queue !== null && this.#acceptsParts ? SERVICE_MESSAGE_BYTES_MAX : BODY_BYTES_MAX
+  }
+
+  /** Sends a forwarded message from `start` on, with one part in each turn of its client's queue. */
+  #sendInParts(kind: number, id: number, message: Buffer, queue: string, start = 0): void {
+    if (message.length <= FORWARDING_BYTES_MAX || !this.#acceptsParts) this.#send(kind, message)
+    else {
+      const end = start + FORWARDING_BYTES_MAX
+      const header = packr.pack([kind, id, message.length])
+      this.#connection.send(TRANSPORT_FRAME_KINDS.part, header, [message.subarray(start, end)])
+      // The rest is urgent, so that the client's next request cannot overtake it.
+      if (end < message.length)
+        this.#forwarded.add(queue, () => this.#sendInParts(kind, id, message, queue, end), true)
+    }
+  }
+
   #send(kind: number, message: Buffer): void {
     if (message.length <= INLINE_BYTES_MAX) this.#connection.send(kind, message)
     else this.#connection.send(kind, EMPTY_HEADER, [message])
@@ -327,6 +379,13 @@ export class PeerRequests implements RequesterConnection {
 
 function inFlightMaxOf(client: string | null): number {
   return client === null ? OUTSTANDING_MAX : FORWARDED_MAX
+}
+
+function encodeMessage(fields: readonly unknown[]): Buffer {
+  const message = packr.pack(fields)
+  // The encoder would keep its grown buffer, which is several times the size of the message.
+  if (message.length > NON_MEMBER_BODY_BYTES_MAX) packr.useBuffer(Buffer.allocUnsafeSlow(INLINE_BYTES_MAX))
+  return message
 }
 
 /**

@@ -9,6 +9,7 @@ import { partitionOfKey } from '../../kafka-client/produce/partitioner.ts'
 import type { LockTokenRange } from '../../model/broker/fencing-token.ts'
 import type { HealthProblem, ResourceWarning } from '../../model/broker/health-report.ts'
 import type { Isolation } from '../../model/broker/isolation.ts'
+import { SERVICE_MESSAGE_BYTES_MAX } from '../../model/broker/large-values.ts'
 import type { OutboxQuery, OutboxSnapshot } from '../../model/broker/outboxes.ts'
 import type { Redelivery, RedeliveryResult } from '../../model/broker/redrive.ts'
 import type { Keyring } from '../../model/security/keyring.ts'
@@ -44,13 +45,9 @@ import type { BrokerSecurity } from '../auth/broker-security.ts'
 import { OwnerAuthorizer } from '../auth/owner-authorizer.ts'
 import { StateMachineTopic } from '../cluster/state-machine-topic.ts'
 import { lineageOf } from '../metadata/cluster-lineage.ts'
+import { dynamicOption } from '../metadata/dynamic-option.ts'
 import { releaseLevelOf } from '../metadata/features.ts'
-import {
-  isInternalTopic,
-  SERVICE_BATCH_BYTES_MAX,
-  serviceTopic,
-  serviceTopicSpec,
-} from '../metadata/internal-topics.ts'
+import { isInternalTopic, serviceTopic, serviceTopicSpec } from '../metadata/internal-topics.ts'
 import { linkOf } from '../metadata/links.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { storedPartitionCount } from '../metadata/planning/service-partitions.ts'
@@ -293,7 +290,8 @@ export class HostedServices implements ServiceHooks {
       validateRecord: (topic, record) => validateServiceRules(metadata, topic, record),
       environment,
       logger,
-      batchBytesMax: SERVICE_BATCH_BYTES_MAX,
+      batchBytesMax: SERVICE_MESSAGE_BYTES_MAX,
+      valueBytesMax: dynamicOption('service.value.bytes.max', dependencies.options, metadata),
       memory,
     })
     this.hosts.set(service.name, host)

@@ -7,6 +7,7 @@ import type { HttpRequest, HttpRoute } from '../../endpoint/http-route.ts'
 import type { RespCommand, RespInfoSource } from '../../endpoint/resp-command.ts'
 import type { LockTokenLookup, LockTokenRange } from '../../model/broker/fencing-token.ts'
 import type { Isolation } from '../../model/broker/isolation.ts'
+import { VALUE_BYTES_DEFAULT } from '../../model/broker/large-values.ts'
 import type { LinkedService } from '../../model/broker/link.ts'
 import type { Redelivery, RedeliveryResult, RedriveProgress } from '../../model/broker/redrive.ts'
 import type { Authenticator } from '../../model/security/access-control.ts'
@@ -198,6 +199,7 @@ export class ServicePort<Command, Reply, Query = never> {
   #keyring = new Keyring()
   #validateRecord: ServiceDependencies['validateRecord']
   #featureLevel: ServiceDependencies['featureLevel']
+  #valueBytesMax: ServiceDependencies['valueBytesMax']
   #isolation: Isolation | undefined
   #portalUrl: ServiceDependencies['portalUrl']
   #peerOf: ServiceDependencies['peerOf']
@@ -330,6 +332,11 @@ export class ServicePort<Command, Reply, Query = never> {
     return this.#featureLevel?.() ?? 1
   }
 
+  /** The current `service.value.bytes.max`. Brokers below feature level 2 support only their own, smaller limits. */
+  get valueBytesMax(): number {
+    return this.#valueBytesMax?.() ?? VALUE_BYTES_DEFAULT
+  }
+
   /** The URL at which customers reach the webhook portal, without a final slash, or null if none is configured. */
   get portalUrl(): string | null {
     return this.#portalUrl?.() ?? null
@@ -352,6 +359,7 @@ export class ServicePort<Command, Reply, Query = never> {
         | 'keyring'
         | 'validateRecord'
         | 'featureLevel'
+        | 'valueBytesMax'
         | 'portalUrl'
         | 'peerOf'
         | 'links'
@@ -370,6 +378,7 @@ export class ServicePort<Command, Reply, Query = never> {
     this.#keyring = dependencies.keyring ?? this.#keyring
     this.#validateRecord = dependencies.validateRecord
     this.#featureLevel = dependencies.featureLevel
+    this.#valueBytesMax = dependencies.valueBytesMax
     this.#isolation = dependencies.isolation
     this.#portalUrl = dependencies.portalUrl
     this.#peerOf = dependencies.peerOf
@@ -400,6 +409,7 @@ export interface RoutePort<Command, Reply, Query = never>
     | 'keyring'
     | 'validateRecord'
     | 'featureLevel'
+    | 'valueBytesMax'
     | 'portalUrl'
     | 'peerOf'
     | 'links'
@@ -436,6 +446,8 @@ interface ServiceDependencies
   /** See `MemoryBudget`. Default: one broker holds every partition. */
   readonly replicaCounts?: () => ReplicaCounts
   readonly isolation?: Isolation
+  /** See `ServicePort.valueBytesMax`. */
+  readonly valueBytesMax?: () => number
   /** See `ServicePort.portalUrl`. */
   readonly portalUrl?: (() => string | null) | undefined
   readonly peerOf?: ((service: string) => PeerPort | undefined) | undefined

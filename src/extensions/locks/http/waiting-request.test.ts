@@ -17,6 +17,7 @@ function locksOf(
     partitionCount: 1,
     allPartitions: [0],
     isIsolated: false,
+    valueBytesMax: 0,
     partitionOf: () => 0,
     peerOf: () => undefined,
     environment,

@@ -1,4 +1,4 @@
-import { type DecisionContext, EMPTY_DECISION } from '../../state-machine.ts'
+import { type DecisionContext, EMPTY_DECISION, SHARED_BATCH_BYTES_MAX } from '../../state-machine.ts'
 import { effectRecordBytes, type OutputBuffer } from '../output-buffer/output-buffer.ts'
 import type { IdempotencyStore } from '../requests/idempotency-store.ts'
 import type { Effect, ServiceContext, ServiceDecision } from '../service-machine.ts'
@@ -87,13 +87,14 @@ export class DecisionBuilder<Command, Event, Reply> {
     principal: string | null = null,
   ): AdapterDecision<Command, Event, Reply> {
     const serviceContext = this.#options.contextFactory.create(context, principal)
+    // The next input may add half a batch, and the last quarter is reserved for the trailer.
+    const groupBytes = Math.min(this.#options.batchBytesMax, SHARED_BATCH_BYTES_MAX) / 4
     const decideGroup = (from: number): AdapterDecision<Command, Event, Reply> => {
       const effects: Effect[] = []
       let effectBytes = 0
       const step = (index: number, byteLength: number): AdapterDecision<Command, Event, Reply> => {
         this.checkSize(byteLength)
-        // The next input may add half a batch, and the last quarter is reserved for the trailer.
-        if (index === inputs.length || byteLength + effectBytes > this.#options.batchBytesMax / 4) {
+        if (index === inputs.length || byteLength + effectBytes > groupBytes) {
           const pending = this.build({ events: [], effects }, context)
           const last = (bytes: number) => {
             this.checkSize(bytes)

@@ -1,0 +1,10 @@
+/** The default of `service.value.bytes.max`, which limits a job's payload, a job's result and a Redis value. */
+export const VALUE_BYTES_DEFAULT = 16 * 1024 * 1024
+/** The highest value of `service.value.bytes.max`. */
+export const VALUE_BYTES_CEILING = 64 * 1024 * 1024
+
+/**
+ * The limit of a batch in a service's log, and of a command or reply between brokers. Only new values are checked
+ * against `service.value.bytes.max`, so stored ones stay usable if an operator lowers it.
+ */
+export const SERVICE_MESSAGE_BYTES_MAX = VALUE_BYTES_CEILING + 32 * 1024 * 1024
