@@ -16,17 +16,18 @@ literal prefix that you can read, such as \`limits:*\`, the keyspace may hold ab
 has the limit of \`KEYS *\`, unless you have \`alter\` on the cluster. With that permission, \`DBSIZE\` returns the
 total number of keys. \`FLUSHDB\` and \`FLUSHALL\` need \`alter\` on the cluster.`,
   Expiry: 'An expiry time is capped at 2^53 - 1 ms after 1970, which is about 285,000 years.',
-  Hashes: '`HSCAN` ignores `COUNT` and returns all matching fields in one reply.',
+  Hashes: `\`HSCAN\`, \`SSCAN\` and \`ZSCAN\` return a collection of up to 128 elements and 64 KiB at once, and a larger one in pages
+of about \`COUNT\` elements. A cursor stays valid after a failover.`,
   Lists: `\`BLPOP\` and \`BRPOP\` [wait for an element](../guides/redis-compatibility.md#wait-for-a-list-element). The other blocking
 commands, such as \`BLMOVE\`, are not supported.`,
-  Sets: `\`SSCAN\` ignores \`COUNT\` and returns all matching members in one reply. Members have no defined order, and their
-order can change in a failover. As in Redis, a set of up to 512 integers is returned in ascending order.`,
-  'Sorted sets': `The \`INCR\` option of \`ZADD\` also needs \`read\`. A score of -0 is stored as 0. \`ZSCAN\` ignores \`COUNT\`, returns
-all matching members in one reply, and always uses exponent notation for scores of 1e17 and above. One request
-can read about 7,000 fractional scores. Read a larger set in pages with \`ZRANGE\`.`,
+  Sets: `Members have no defined order, and their order can change in a failover. As in Redis, \`SMEMBERS\` returns a set of
+up to 512 integers in ascending order.`,
+  'Sorted sets': `The \`INCR\` option of \`ZADD\` also needs \`read\`. A score of -0 is stored as 0. \`ZSCAN\` always uses
+exponent notation for scores of 1e17 and above. One request can
+read about 7,000 fractional scores. Read a larger set in pages with \`ZRANGE\`.`,
   HyperLogLog: `A sketch is a string of at most 12 KiB, with a standard error of 0.81%. Its format and hash function differ from
 those of Redis. Estimates can therefore differ, and you cannot copy a sketch from Redis with \`GET\` and \`SET\`.
-Each change logs the whole sketch, so add many elements per \`PFADD\`. \`PFCOUNT\` never aborts a \`WATCH\`.`,
+\`PFCOUNT\` never aborts a \`WATCH\`.`,
   Server: `\`PUBLISH\` needs \`write\` on the channel. \`PUBSUB\` covers the whole cluster: \`NUMSUB\` needs \`read\` on each
 channel, and \`CHANNELS\` lists only those that you can read.`,
   Scripts: 'Each command that a script calls needs its own permissions. See [Lua scripts](redis-scripts.md).',

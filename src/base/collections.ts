@@ -70,11 +70,15 @@ export function countBy<Value>(values: Iterable<Value>): Map<Value, number> {
  * All items for which `isBefore` is true must come first.
  */
 export function partitionPoint<Item>(items: ArrayLike<Item>, isBefore: (item: Item) => boolean): number {
+  return firstIndexNotBefore(items.length, (index) => isBefore(items[index]!))
+}
+
+/** Returns the first index below `length` for which `isBefore` is false, by binary search. */
+export function firstIndexNotBefore(length: number, isBefore: (index: number) => boolean): number {
   let low = 0
-  let high = items.length
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (isBefore(items[middle]!)) low = middle + 1
+  for (let high = length; low < high; ) {
+    const middle = (low + high) >> 1
+    if (isBefore(middle)) low = middle + 1
     else high = middle
   }
   return low

@@ -1,3 +1,4 @@
+import { firstIndexNotBefore } from '../collections.ts'
 import { RANK_BITS, RANK_MASK, registerOf, registerRankOf, SPARSE_INDEX_BITS } from './element-hash.ts'
 import type { Sketch } from './sketch.ts'
 
@@ -157,14 +158,10 @@ export class HyperLogLog implements Sketch<number> {
   /** Returns the position of the first stored element hash whose sparse index is at least that of `hash`. */
   #lowerBound(hash: number): number {
     const sparseIndex = sparseIndexOf(hash)
-    let start = 0
-    let end = this.#sparseCount
-    while (start < end) {
-      const middle = (start + end) >>> 1
-      if (sparseIndexOf(this.#hashes[middle]!) < sparseIndex) start = middle + 1
-      else end = middle
-    }
-    return start
+    return firstIndexNotBefore(
+      this.#sparseCount,
+      (index) => sparseIndexOf(this.#hashes[index]!) < sparseIndex,
+    )
   }
 
   /** Converts the sketch to the dense representation and returns its registers. */
@@ -176,6 +173,45 @@ export class HyperLogLog implements Sketch<number> {
     this.#sparseCount = 0
     return registers
   }
+}
+
+/**
+ * Returns the edit that adds an element to an encoded sketch of full precision, given as a latin1 string. Returns
+ * null if the sketch does not change, and 'decode' if it becomes dense.
+ */
+export function editOfEncoded(encoded: string, hash: number) {
+  if (encoded.length === DENSE_BYTES) {
+    const register = registerOf(hash, REGISTER_BITS)
+    const position = (register >> 2) * 3
+    const shift = (register & 3) * RANK_BITS
+    const group = integerAt(encoded, position, 3)
+    const increase = registerRankOf(hash, REGISTER_BITS) - ((group >> shift) & RANK_MASK)
+    return increase > 0 ? { position, deleteCount: 3, bytes: bytesOf(group + (increase << shift), 3) } : null
+  }
+  const hashAt = (index: number) => integerAt(encoded, index * HASH_BYTES, HASH_BYTES)
+  const count = encoded.length / HASH_BYTES
+  const index = firstIndexNotBefore(count, (each) => sparseIndexOf(hashAt(each)) < sparseIndexOf(hash))
+  const isPresent = index < count && sparseIndexOf(hashAt(index)) === sparseIndexOf(hash)
+  if (isPresent && hashAt(index) >= hash) return null
+  if (!isPresent && count === HASHES_MAX - 1) return 'decode'
+  return {
+    position: index * HASH_BYTES,
+    deleteCount: isPresent ? HASH_BYTES : 0,
+    bytes: bytesOf(hash, HASH_BYTES),
+  }
+}
+
+function integerAt(text: string, position: number, length: number): number {
+  let value = 0
+  for (let index = 0; index < length; index++) value |= text.charCodeAt(position + index) << (8 * index)
+  return value
+}
+
+function bytesOf(value: number, length: number): string {
+  return String.fromCharCode(value & 255, (value >> 8) & 255, (value >> 16) & 255, value >>> 24).slice(
+    0,
+    length,
+  )
 }
 
 function sparseIndexOf(hash: number): number {

@@ -1,6 +1,8 @@
 import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../test/support/data/seeded-random.ts'
+import { elementHash } from '../../../base/sketch/element-hash.ts'
+import { HyperLogLog } from '../../../base/sketch/hyperloglog.ts'
 import { encodeReply, isErrorReply, type Reply } from '../../../endpoint/resp-reply.ts'
 import { LimitError } from '../limit-error.ts'
 import { REQUEST_WORK_MAX, SHORT_WORK_MAX } from '../state/request-runner.ts'
@@ -23,6 +25,7 @@ const NOPERM = { error: 'NOPERM denied' }
 
 function createKeyspace() {
   const store = new KeyStore()
+  store.featureLevel = 2
   const random = seededRandom(1)
   function run(line: string, overrides: Partial<CommandContext> = {}): Reply {
     const context = {
@@ -241,11 +244,73 @@ describe('the work limit', () => {
     expect(run(`sunionstore ${copy} k`, work())).toBe(ELEMENTS_MAX)
     expect(run(`sunionstore k k ${copy}`, work())).toBe(ELEMENTS_MAX)
     expect(run(`sinterstore k k ${copy}`, work())).toBe(ELEMENTS_MAX)
-    expect(run('sscan k 0', work())).toHaveProperty('1.length', ELEMENTS_MAX)
+    expect(run(`sscan k 0 count ${ELEMENTS_MAX}`, work())).toHaveProperty('1.length', ELEMENTS_MAX)
     expect(run(`spop ${copy} ${ELEMENTS_MAX - 1}`, work())).toHaveProperty('set.length', ELEMENTS_MAX - 1)
     expect(() => run('sadd k more')).toThrow('100001 elements')
   })
 })
+
+describe('the cost of a command', () => {
+  it.each([
+    ['rpush', 'lrem k 1 0'],
+    ['rpush', 'lrem k -1 LAST'],
+    ['rpush', 'lpos k 0'],
+    ['rpush', 'lpos k missing maxlen 10'],
+    ['rpush', 'linsert k after 0 new'],
+    ['sadd', 'sscan k 0'],
+    ['hset', 'hscan k 0'],
+    ['zadd', 'zscan k 0'],
+    ['pfadd', 'pfadd k 0'],
+    ['pfadd', 'pfcount k'],
+  ])('does not grow with a key of %s in `%s`', (name, line) => {
+    const { run } = createKeyspace()
+    run(`${name} k ${numbers(4_000)}`)
+    if (/scan|count/.test(line)) run(line)
+    let work = 0
+    run(line.replace('LAST', '3999'), { spend: (amount) => (work += amount) })
+    expect(work).toBeLessThan(30)
+  })
+
+  it.each([
+    [2, 50],
+    [1, 10_050],
+  ])('at release level %i includes about %i bytes of log for APPEND', (level, bytes) => {
+    const { store, run } = createKeyspace()
+    store.featureLevel = level
+    run(`set k ${'v'.repeat(10_000)}`)
+    run('append k end')
+    expect(store.pendingBytes).toBeCloseTo(bytes, -2)
+    expect(run('getrange k -4 -1')).toBe('vend')
+  })
+})
+
+it.each([
+  ['hscan', 'hset k @ 1', 'hdel k @'],
+  ['sscan', 'sadd k @', 'srem k @'],
+  ['zscan', 'zadd k 1 @', 'zrem k @'],
+])(
+  '%s returns each lasting element in short pages, during edits and on another leader',
+  (name, add, remove) => {
+    const leaders = [createKeyspace(), createKeyspace()]
+    const edit = (line: string, prefix: string, count: number) => {
+      for (let index = 0; index < count; index++)
+        for (const { run } of leaders) run(line.replace('@', `${prefix}${index}`))
+    }
+    edit(add, 'lasting', 150)
+    const seen = new Set<string>()
+    let cursor = '0'
+    let step = 0
+    do {
+      const [next, items] = leaders[step++ % 2]!.run(`${name} k ${cursor} count 5`) as [string, string[]]
+      expect(items.length).toBeLessThan(60)
+      for (const item of items) if (item.startsWith('lasting')) seen.add(item)
+      if (step === 3 || step === 9) edit(step === 3 ? add : remove, '', 600)
+      edit(step % 2 === 0 ? remove : add, 'brief', 10)
+      cursor = next
+    } while (cursor !== '0')
+    expect([seen.size, step > 9]).toEqual([150, true])
+  },
+)
 
 describe('sets', () => {
   const membersOf = (reply: Reply) => (reply as { set: string[] }).set
@@ -280,6 +345,25 @@ describe('HyperLogLog', () => {
     const { run } = createKeyspace()
     run(`pfadd k ${numbers(20_000)}`)
     expect(Number(run('pfcount k')) / 20_000).toBeCloseTo(1, 1)
+  })
+
+  it('edits a sparse and a dense sketch in place, as if it were decoded', () => {
+    const { run } = createKeyspace()
+    const model = new HyperLogLog()
+    const add = (element: string) => {
+      const hash = elementHash(Buffer.from(element))
+      const isNew = model.growthBytes(hash) !== null
+      model.add(hash)
+      return Number(isNew)
+    }
+    numbers(3_000).split(' ').forEach(add)
+    run(`pfadd k ${numbers(3_000)}`)
+    for (let element = 2_990; element < 3_200; element++) {
+      expect(run(`pfadd k ${element}`)).toBe(add(`${element}`))
+      if (element % 40 === 0) expect(run('pfcount k')).toBe(Math.round(model.estimate()))
+    }
+    expect(model.isSparse).toBe(false)
+    expect(run('get k') === `MHL1${model.encode().toString('latin1')}`).toBe(true)
   })
 
   it('returns an integer for forged registers', () => {

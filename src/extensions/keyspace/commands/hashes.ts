@@ -31,13 +31,21 @@ export const HASH_COMMANDS: readonly Command[] = [
   command('HEXISTS key field', READ, (args, context) => (getField(args, context) === null ? 0 : 1)),
   command('HSTRLEN key field', READ, (args, context) => getField(args, context)?.length ?? 0),
   command('HLEN key', READ, (args, context) => hashOf(args, context)?.size ?? 0),
-  command('HGETALL key', READ, getAll),
-  command('HKEYS key', READ, (args, context) => entriesOf(args, context).map(([field]) => field)),
-  command('HVALS key', READ, (args, context) => entriesOf(args, context).map(([, value]) => value)),
+  command('HGETALL key', READ, (args, context) => ({ map: entriesOf(args, context) })),
+  command('HKEYS key', READ, (args, context) => entriesOf(args, context).filter(isField)),
+  command('HVALS key', READ, (args, context) =>
+    entriesOf(args, context).filter((_, index) => index % 2 === 1),
+  ),
   command('HINCRBY key field amount', READ_WRITE, increment),
   command('HINCRBYFLOAT key field amount', READ_WRITE, incrementFloat),
-  command('HSCAN key cursor [MATCH pattern] [COUNT count]', READ, (args, context) =>
-    scanCollection(args, context, () => hashOf(args, context)?.entries()),
+  command(
+    'HSCAN key cursor [MATCH pattern] [COUNT count]',
+    READ,
+    scanCollection(
+      'hash',
+      (hash) => hash.fieldsAndValues().filter(isField),
+      (hash, field) => hash.get(field)!,
+    ),
   ),
 ]
 
@@ -45,10 +53,14 @@ function hashOf(args: Arguments, context: CommandContext): Hash | undefined {
   return lookUp(context, args[1]!, 'hash')
 }
 
-function entriesOf(args: Arguments, context: CommandContext): [ByteString, ByteString][] {
+function isField(_: ByteString, index: number): boolean {
+  return index % 2 === 0
+}
+
+function entriesOf(args: Arguments, context: CommandContext): ByteString[] {
   const hash = hashOf(args, context)
   context.spend((hash?.size ?? 0) / 4)
-  return hash?.entries() ?? []
+  return hash?.fieldsAndValues() ?? []
 }
 
 function getField(args: Arguments, context: CommandContext): ByteString | null {
@@ -58,12 +70,6 @@ function getField(args: Arguments, context: CommandContext): ByteString | null {
 function getFields(args: Arguments, context: CommandContext): Reply {
   const hash = hashOf(args, context)
   return args.slice(2).map((field) => hash?.get(field) ?? null)
-}
-
-function getAll(args: Arguments, context: CommandContext): Reply {
-  const map: ByteString[] = []
-  for (const [field, value] of entriesOf(args, context)) map.push(field, value)
-  return { map }
 }
 
 function setFields(args: Arguments, context: CommandContext): Reply {

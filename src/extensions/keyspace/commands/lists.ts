@@ -19,6 +19,7 @@ import { parseDouble } from './numbers.ts'
 type Side = 'left' | 'right'
 
 const BLOCKING_POP = { ...usage({ access: 'read-write', last: -2 }), isBlocking: true }
+const SPLICE_GAP_MAX = 8
 const ZERO_RANK = new CommandError(
   "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list",
 )
@@ -132,15 +133,28 @@ function setItem(args: Arguments, context: CommandContext): Reply {
   return OK
 }
 
-function indexesOf(items: Sequence<ByteString>, item: ByteString, context: CommandContext): number[] {
+/** Returns the first `count` matches among `lengthMax` items. A negative count searches from the tail. */
+function indexesOf(
+  items: Sequence<ByteString>,
+  item: ByteString,
+  count: number,
+  context: CommandContext,
+  lengthMax = Infinity,
+): number[] {
   const indexes: number[] = []
+  const length = Math.min(items.length, lengthMax)
   let comparedBytes = 0
-  for (let index = 0; index < items.length; index++) {
+  let step = 0
+  for (; step < length && indexes.length < Math.abs(count); step++) {
+    const index = count < 0 ? items.length - 1 - step : step
     const other = items.at(index)!
-    if (other.length === item.length) comparedBytes += item.length
-    if (other === item) indexes.push(index)
+    if (other.length !== item.length) continue
+    comparedBytes += item.length
+    // Comparing two strings is a call, and items such as IDs often differ in their last byte.
+    if (item === '' || (other[item.length - 1] === item[item.length - 1] && other === item))
+      indexes.push(index)
   }
-  context.spend(items.length / 64 + comparedBytes / 1024)
+  context.spend(step / 64 + indexes.length / 32 + comparedBytes / 1024)
   return indexes
 }
 
@@ -158,13 +172,10 @@ function findItem(args: Arguments, context: CommandContext): Reply {
     else throw SYNTAX_ERROR
     if (rank === 0) throw ZERO_RANK
   }
-  const items = itemsOf(args, context)
-  const matches = indexesOf(items, args[2]!, context)
-  context.spend(matches.length / 32)
-  const found = (rank < 0 ? matches.reverse() : matches)
-    .slice(Math.abs(rank) - 1)
-    .filter((index) => (rank < 0 ? items.length - 1 - index : index) < lengthMax)
-  return count === undefined ? (found[0] ?? null) : found.slice(0, count)
+  const skipCount = Math.abs(rank) - 1
+  const matchCount = Math.sign(rank) * (skipCount + (count ?? 1))
+  const found = indexesOf(itemsOf(args, context), args[2]!, matchCount, context, lengthMax).slice(skipCount)
+  return count === undefined ? (found[0] ?? null) : found
 }
 
 function insert(args: Arguments, context: CommandContext): Reply {
@@ -172,7 +183,7 @@ function insert(args: Arguments, context: CommandContext): Reply {
   if (distance === -1) throw SYNTAX_ERROR
   const items = itemsOf(args, context)
   const { length } = items
-  const [pivot] = indexesOf(items, args[3]!, context)
+  const [pivot] = indexesOf(items, args[3]!, 1, context)
   if (pivot === undefined) return length === 0 ? 0 : -1
   context.store.splice(args[1]!, pivot + distance, 0, [args[4]!])
   return length + 1
@@ -181,13 +192,16 @@ function insert(args: Arguments, context: CommandContext): Reply {
 function remove(args: Arguments, context: CommandContext): Reply {
   const count = toNumber(args[2]!)
   const items = itemsOf(args, context)
-  const matches = indexesOf(items, args[3]!, context)
-  const removed = count > 0 ? matches.slice(0, count) : matches.slice(count)
-  if (removed.length === 0) return 0
-  // One splice per match would take quadratic time.
-  const span = items.slice(removed[0]!, removed.at(-1)! + 1)
-  const kept = span.filter((item) => item !== args[3])
-  context.store.splice(args[1]!, removed[0]!, span.length, kept)
+  const removed = indexesOf(items, args[3]!, count || -Infinity, context)
+  if (count > 0) removed.reverse()
+  // Matches that are close to each other share a splice. The last go first, so that the other indexes stay valid.
+  for (let next = 0; next < removed.length; next++) {
+    const end = removed[next]! + 1
+    while (next + 1 < removed.length && removed[next]! - removed[next + 1]! <= SPLICE_GAP_MAX) next++
+    const span = itemsOf(args, context).slice(removed[next]!, end)
+    const kept = span.filter((item) => item !== args[3])
+    context.store.splice(args[1]!, removed[next]!, span.length, kept)
+  }
   return removed.length
 }
 

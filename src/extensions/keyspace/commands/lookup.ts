@@ -2,7 +2,8 @@ import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import type { Hash, List, SortedSet, UnorderedSet, Value } from '../store/values.ts'
 import { type CommandContext, CommandError } from './command.ts'
 
-interface ValuesByType {
+/** The value of each type that the TYPE command reports. */
+export interface ValuesByType {
   string: ByteString
   hash: Hash
   list: List

@@ -6,12 +6,14 @@ export type Integer = number | bigint
 export const INT64_MAX = 2n ** 63n - 1n
 export const INT64_MIN = -(2n ** 63n)
 const EXACT_DIGITS_MAX = 15
+const INTEGER_LENGTH_MAX = 20
 const FLOAT_LENGTH_MAX = 5119
 const DECIMAL = /^([+-]?)(?=\.?\d)(\d*)(?:\.(\d*))?(?:e([+-]?\d+))?$/i
 const HEXADECIMAL = /^([+-]?)0x(?=\.?[\da-f])([\da-f]*)(?:\.([\da-f]*))?(?:p([+-]?\d+))?$/i
 
 /** Parses the canonical decimal form only: no plus sign, white space or leading zeros. */
 export function parseInteger(text: ByteString): Integer | undefined {
+  if (text.length > INTEGER_LENGTH_MAX) return undefined
   const small = parseDigits(text)
   if (small !== undefined) return small
   if (!/^(?:0|-?[1-9]\d{0,18})$/.test(text)) return undefined
@@ -69,6 +71,8 @@ export function isInfinityLiteral(text: ByteString): boolean {
 
 /** Parses the forms of C's `strtod`, except NaN. `outOfRange` applies to a value that rounds to zero or infinity. */
 export function parseDouble(text: ByteString, outOfRange: 'reject' | 'round'): number | undefined {
+  const integer = parseDigits(text)
+  if (integer !== undefined) return integer
   if (isInfinityLiteral(text)) return text[0] === '-' ? -Infinity : Infinity
   const literal = parseFloatLiteral(text)
   if (literal === undefined) return undefined

@@ -1,10 +1,15 @@
-import type { ByteString, Reply } from '../../../endpoint/resp-reply.ts'
+import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { keyword, SYNTAX_ERROR, toNumber } from './arguments.ts'
-import { type Arguments, type CommandContext, CommandError } from './command.ts'
+import { type Arguments, type Command, type CommandContext, CommandError } from './command.ts'
 import { matchesGlob } from './glob.ts'
+import { lookUp, type ValuesByType } from './lookup.ts'
+
+/** As in Redis, a small collection is returned at once, whatever the cursor and COUNT are. */
+const ONE_PAGE = { size: 128, bytes: 64 * 1024 }
 
 /** Accepts what C's `strtoul` does, including a sign and an empty string. */
 export function parseCursor(text: ByteString): number {
+  if (/^\d{1,15}$/.test(text)) return Number(text)
   if (!/^(?:[+-]?\d{1,32})?$/.test(text) || BigInt(text.replace('-', '')) >= 2n ** 64n)
     throw new CommandError('ERR invalid cursor')
   return Number(BigInt.asUintN(64, BigInt(text)))
@@ -33,18 +38,31 @@ export function isSelected(pattern: ByteString, name: ByteString, context: Comma
   return pattern === '*' || matchesGlob(pattern, name, context)
 }
 
-/** Runs HSCAN, SSCAN or ZSCAN. The size of a collection is capped, so one reply holds all matching entries. */
-export function scanCollection(
-  args: Arguments,
-  context: CommandContext,
-  readEntries: () => (readonly [name: ByteString, ...value: ByteString[]])[] | undefined,
-): Reply {
-  parseCursor(args[2]!)
-  const entries = readEntries()
-  if (entries === undefined) return ['0', []]
-  context.spend(entries.length / 4)
-  const { pattern } = parseScanOptions(args.slice(3), 'collection')
-  const items: ByteString[] = []
-  for (const entry of entries) if (isSelected(pattern, entry[0], context)) items.push(...entry)
-  return ['0', items]
+/**
+ * Runs HSCAN, SSCAN or ZSCAN. `namesOf` lists the elements of a small collection in their order. `read` returns
+ * what follows a name in the reply.
+ */
+export function scanCollection<Type extends 'hash' | 'set' | 'zset'>(
+  type: Type,
+  namesOf: (collection: ValuesByType[Type], context: CommandContext) => Iterable<ByteString>,
+  read?: (collection: ValuesByType[Type], name: ByteString, context: CommandContext) => ByteString,
+): Command['run'] {
+  return (args, context) => {
+    const start = parseCursor(args[2]!)
+    const collection = lookUp(context, args[1]!, type)
+    if (collection === undefined) return ['0', []]
+    const { pattern, count } = parseScanOptions(args.slice(3), 'collection')
+    const { cursor, names } =
+      collection.size <= Math.max(ONE_PAGE.size, count) && collection.dataBytes <= ONE_PAGE.bytes
+        ? { cursor: 0, names: namesOf(collection, context) }
+        : collection.byName.scan(start, count, context.store.secret, context)
+    const items: ByteString[] = []
+    for (const name of names) {
+      context.spend(1 / 4)
+      if (!isSelected(pattern, name, context)) continue
+      items.push(name)
+      if (read !== undefined) items.push(read(collection, name, context))
+    }
+    return [String(cursor), items]
+  }
 }

@@ -38,11 +38,10 @@ export const SET_COMMANDS: readonly Command[] = [
   command('SMISMEMBER key member [member ...]', READ, testMembers),
   command('SMEMBERS key', READ, combine(difference)),
   command('SRANDMEMBER key [count]', READ, randomMembers),
-  command('SSCAN key cursor [MATCH pattern] [COUNT count]', READ, (args, context) =>
-    scanCollection(args, context, () => {
-      const set = lookUp(context, args[1]!, 'set')
-      return set && inRedisOrder(membersOf(set, context), context).map((member) => [member])
-    }),
+  command(
+    'SSCAN key cursor [MATCH pattern] [COUNT count]',
+    READ,
+    scanCollection('set', (set, context) => inRedisOrder(set.members(), context)),
   ),
   command('SINTER key [key ...]', READ_ALL, combine(intersection)),
   command('SUNION key [key ...]', READ_ALL, combine(union)),
@@ -74,7 +73,7 @@ function contains(set: UnorderedSet, member: ByteString, context: CommandContext
 
 /** Sorts a small set of integers, as Redis does. Redis promises no order, but applications come to rely on this one. */
 function inRedisOrder(members: ByteString[], context: CommandContext): ByteString[] {
-  if (members.length > SORTED_INTEGERS_MAX) return members
+  if (members.length > SORTED_INTEGERS_MAX || parseInteger(members[0] ?? '') === undefined) return members
   const integers = members.map((member) => parseInteger(member))
   if (integers.includes(undefined)) return members
   context.spend(members.length / 2)

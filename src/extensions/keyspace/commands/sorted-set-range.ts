@@ -1,5 +1,6 @@
+import { firstIndexNotBefore } from '../../../base/collections.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
-import { firstIndexNotBefore, type Sequence } from '../store/sequence.ts'
+import type { Sequence } from '../store/sequence.ts'
 import type { SortedSet } from '../store/values.ts'
 import { indexRange, keyword, SYNTAX_ERROR, toNumber } from './arguments.ts'
 import { type Arguments, CommandError } from './command.ts'

@@ -49,7 +49,15 @@ export const SORTED_SET_COMMANDS: readonly Command[] = [
   command('ZREMRANGEBYLEX key min max', WRITE, countRange('bylex', 'delete')),
   command('ZPOPMIN key [count]', READ_WRITE, pop('ascending')),
   command('ZPOPMAX key [count]', READ_WRITE, pop('descending')),
-  command('ZSCAN key cursor [MATCH pattern] [COUNT count]', READ, scan),
+  command(
+    'ZSCAN key cursor [MATCH pattern] [COUNT count]',
+    READ,
+    scanCollection(
+      'zset',
+      (set) => set.members,
+      (set, member, context) => formatScore(set.scoreOf(member)!, context),
+    ),
+  ),
 ]
 
 function setOf(args: Arguments, context: CommandContext): SortedSet | undefined {
@@ -199,13 +207,4 @@ function pop(direction: Direction): Command['run'] {
     context.store.deleteRanks(args[1]!, start, end)
     return args.length === 2 ? pairs : { pairs }
   }
-}
-
-function scan(args: Arguments, context: CommandContext): Reply {
-  return scanCollection(args, context, () => {
-    const set = setOf(args, context)
-    return (
-      set && Array.from(set.members, (member, rank) => [member, formatScore(set.scores.at(rank)!, context)])
-    )
-  })
 }

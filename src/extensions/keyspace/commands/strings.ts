@@ -33,6 +33,8 @@ const TIME_SYNTAX = 'EX seconds|PX ms|EXAT unix-seconds|PXAT unix-ms'
 const TIME_OPTIONS = new Map(
   Object.entries({ ex: SECONDS, px: MILLISECONDS, exat: UNIX_SECONDS, pxat: UNIX_MILLISECONDS }),
 )
+/** The strings that GETRANGE has read, by `KeyStore.versionOf`. The first read after an APPEND copies the whole string. */
+const FLATTENED = new WeakSet<object>()
 const WRITE_PAIRS = usage({ access: 'write', last: -1, step: 2 })
 const SET_USAGE: Usage = {
   ...WRITE,
@@ -87,6 +89,11 @@ function getRange(args: Arguments, context: CommandContext): Reply {
   const first = toInteger(args[2]!)
   const last = toInteger(args[3]!)
   const value = get(args, context) ?? ''
+  const version = context.store.versionOf(args[1]!)
+  if (version !== undefined && !FLATTENED.has(version)) {
+    context.spend(value.length >> 10)
+    FLATTENED.add(version)
+  }
   if (first < 0 && first > last) return ''
   return value.slice(Number(first), Math.max(0, Number(last) + (last < 0 ? value.length : 0)) + 1)
 }
@@ -165,7 +172,9 @@ function setManyIfMissing(args: Arguments, context: CommandContext): Reply {
 }
 
 function append(args: Arguments, context: CommandContext): Reply {
-  return updateString(context, args[1]!, (get(args, context) ?? '') + args[2]!).length
+  const length = get(args, context)?.length ?? 0
+  context.store.spliceString(args[1]!, length, 0, args[2]!)
+  return length + args[2]!.length
 }
 
 function increment(args: Arguments, context: CommandContext, amount: Integer): Reply {

@@ -163,6 +163,7 @@ export class KeyspaceMachine
     }
     if (aclState(context) === 'stale') return replyWith(requestId, { rejected: 'unavailable' })
     this.store.seed(context)
+    this.store.featureLevel = context.featureLevel
     const runner = new RequestRunner(this, this.#clock, context)
     if (command.kind === 'batch') return this.#decideBatch(command, requestId, runner)
     if (command.kind === 'packed-batch') return this.#decideBatch(unpackBatch(command), requestId, runner)

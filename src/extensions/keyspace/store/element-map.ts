@@ -1,5 +1,8 @@
 import { hash } from 'node:crypto'
+import type { HashSecret } from '../../../base/rate/key-hash.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
+import type { WorkMeter } from '../limit-error.ts'
+import { ScanIndex } from './scan-index.ts'
 
 /** Characters that no byte string contains. */
 const INDEX_PREFIX = '\u0100'
@@ -26,6 +29,8 @@ export class ElementMap<Value> {
   #longKeys: Map<string, ByteString> | undefined
   /** An upper bound of the memory of the tombstones. */
   #tombstoneBytes = 0
+  /** Built by the first scan, so that other maps do not pay for it. */
+  #scanIndex: ScanIndex | undefined
 
   get(key: ByteString): Value | undefined {
     return this.#values.get(mapKeyOf(key))
@@ -36,6 +41,8 @@ export class ElementMap<Value> {
     const mapKey = mapKeyOf(key)
     this.#values.set(mapKey, value)
     this.size++
+    if (this.#scanIndex?.suits(this.size)) this.#scanIndex.edit('add', mapKey)
+    else this.#scanIndex = undefined
     if (key.length <= HASHED_LENGTH_MAX) return
     this.#longKeys ??= new Map()
     this.#longKeys.set(mapKey, key)
@@ -50,6 +57,7 @@ export class ElementMap<Value> {
   delete(keys: readonly ByteString[]): void {
     const keepsTombstones = this.size > SMALL_SIZE_MAX
     this.size -= keys.length
+    if (!this.#scanIndex?.suits(this.size)) this.#scanIndex = undefined
     if (this.size === 0) {
       this.#values.clear()
       this.#longKeys = undefined
@@ -59,6 +67,7 @@ export class ElementMap<Value> {
     for (const key of keys) {
       const mapKey = mapKeyOf(key)
       this.#longKeys?.delete(mapKey)
+      this.#scanIndex?.edit('delete', mapKey)
       if (keepsTombstones) {
         this.#values.set(mapKey, undefined)
         this.#tombstoneBytes += TOMBSTONE_BYTES + mapKey.length
@@ -67,15 +76,30 @@ export class ElementMap<Value> {
     if (this.#tombstoneBytes > this.size * TOMBSTONE_BYTES_PER_ENTRY_MAX) this.#dropTombstones()
   }
 
-  /** Returns the entries. They are in insertion order if the map has always been small. */
-  entries(): [ByteString, Value][] {
-    const entries: [ByteString, Value][] = []
-    this.#values.forEach((value, key) => {
-      if (value === undefined) return
-      if (key[0] === DIGEST_PREFIX) entries.push([this.#longKeys!.get(key)!, value])
-      else entries.push([key[0] === INDEX_PREFIX ? key.slice(1) : key, value])
+  /** Visits the entries. They are in insertion order if the map has always been small. */
+  forEach(visit: (key: ByteString, value: Value) => void): void {
+    this.#values.forEach((value, mapKey) => {
+      if (value !== undefined) visit(this.#keyOf(mapKey), value)
     })
-    return entries
+  }
+
+  /** See `ScanIndex.scan`. `secret` must be the same in every call. */
+  scan(cursor: number, count: number, secret: HashSecret, meter: WorkMeter) {
+    if (this.#scanIndex === undefined) {
+      const index = new ScanIndex(this.size, secret)
+      this.#values.forEach((value, mapKey) => {
+        meter.spend(1 / 4 + mapKey.length / 256)
+        if (value !== undefined) index.edit('add', mapKey)
+      })
+      this.#scanIndex = index
+    }
+    const page = this.#scanIndex.scan(cursor, count)
+    return { cursor: page.cursor, names: page.names.map((mapKey) => this.#keyOf(mapKey)) }
+  }
+
+  #keyOf(mapKey: string): ByteString {
+    if (mapKey[0] === DIGEST_PREFIX) return this.#longKeys!.get(mapKey)!
+    return mapKey[0] === INDEX_PREFIX ? mapKey.slice(1) : mapKey
   }
 
   #dropTombstones(): void {

@@ -1,3 +1,4 @@
+import { unsharedCopy } from '../../../base/bytes.ts'
 import { addTo } from '../../../base/collections.ts'
 import type { MemoryPool } from '../../../base/memory-pool.ts'
 import { type HashSecret, keyHash } from '../../../base/rate/key-hash.ts'
@@ -112,8 +113,8 @@ export class EntryTable {
     return this.#entry
   }
 
-  /** Replaces a key's entry, or deletes the key if `entry` is undefined. */
-  set(key: ByteString, entry: Entry | undefined): void {
+  /** Replaces a key's entry, or deletes the key if `entry` is undefined. See `RecordSlabs.write`. */
+  set(key: ByteString, entry: Entry | undefined, isUnshared = false): void {
     const previous = this.get(key)
     this.#count(key, previous, entry)
     if (
@@ -130,7 +131,27 @@ export class EntryTable {
       this.#index.add(this.#hash, this.#address)
       this.keyCount++
     }
-    this.#records.write(this.#address, key, entry)
+    this.#records.write(this.#address, key, entry, isUnshared)
+  }
+
+  /** Replaces a range of a string, and returns the function that reverts this. Does nothing if the key is missing. */
+  spliceString(key: ByteString, start: number, deleteCount: number, text: ByteString): () => void {
+    if (typeof this.get(key)?.value !== 'string') return () => {}
+    // The cached entry can hold a slice of a larger string.
+    const entry = this.#records.read(this.#address) as Entry<ByteString>
+    const { value, deadlineMs, owner } = entry
+    if (start === value.length) {
+      this.set(key, { value: value + unsharedCopy(text), deadlineMs, owner }, true)
+      return () => this.set(key, entry, true)
+    }
+    const end = start + deleteCount
+    this.set(key, { value: value.slice(0, start) + text + value.slice(end), deadlineMs, owner })
+    return this.spliceString.bind(this, key, start, text.length, unsharedCopy(value.slice(start, end)))
+  }
+
+  /** Returns an object that is replaced whenever the key's value is. Short strings have none. */
+  versionOf(key: ByteString): object | undefined {
+    return this.get(key) && this.#records.versionOf(this.#address)
   }
 
   /** Charges memory, or releases it if `bytes` is negative. Call it after a collection changes in place. */

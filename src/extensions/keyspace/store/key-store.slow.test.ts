@@ -9,6 +9,7 @@ import { Hash, type Value } from './values.ts'
 
 /** A store that keeps its events in `log`. */
 class LoggedStore extends KeyStore {
+  override featureLevel = 2
   readonly log: Buffer[] = []
 
   /** Runs and logs one transaction. Returns the message of its LimitError, or null if it was committed. */
@@ -68,9 +69,15 @@ type Model = Map<string, { type: string; rows: readonly Row[]; deadlineMs: numbe
 
 const byText = (a: Row, b: Row) => (a[0] < b[0] ? -1 : 1)
 
+function entriesOf(hash: Hash): Row[] {
+  const rows: Row[] = []
+  hash.byName.forEach((field, value) => void rows.push([field, value]))
+  return rows.sort(byText)
+}
+
 function rowsOf(value: Value): Row[] {
   if (typeof value === 'string') return [[value]]
-  if (value.type === 'hash') return value.entries().sort(byText)
+  if (value.type === 'hash') return entriesOf(value)
   if (value.type === 'list') return Array.from(value.items, (item) => [item])
   if (value.type === 'set')
     return value
@@ -126,6 +133,12 @@ function changeBoth(store: KeyStore, model: Model, below: (end: number) => numbe
   } else if (action < 200) {
     deadlineMs = pick([NO_DEADLINE, store.clockMs + below(50)])
     store.setDeadline(key, deadlineMs)
+  } else if (type === 'string' && action > 400) {
+    const [value] = [...rows.flat(), ''] as [string]
+    const at = pick([value.length, below(value.length + 1)])
+    const end = Math.min(at + count, value.length)
+    store.spliceString(key, at, end - at, text)
+    rows = [[value.slice(0, at) + text + value.slice(end)]]
   } else if (action < 220 || type === 'string') {
     store.setString(key, text, deadlineMs)
     type = 'string'
@@ -270,7 +283,7 @@ it('keeps the fields of a hash in insertion order while one is deleted and added
       store.setField('hash', 'a', value)
     }
   })
-  expect((store.get('hash') as Hash).entries().flat()).toEqual(['2', '', '1', '', 'a', '2999'])
+  expect((store.get('hash') as Hash).fieldsAndValues()).toEqual(['2', '', '1', '', 'a', '2999'])
 })
 
 it('matches a Map while a hash with very long fields grows and shrinks', () => {
@@ -286,7 +299,7 @@ it('matches a Map while a hash with very long fields grows and shrinks', () => {
       if (value === undefined) model.delete(field)
       else model.set(field, value)
     }
-    expect([hash.size, hash.entries().sort(byText)]).toEqual([model.size, [...model].sort(byText)])
+    expect([hash.size, entriesOf(hash)]).toEqual([model.size, [...model].sort(byText)])
   }
 })
 

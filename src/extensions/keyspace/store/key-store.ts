@@ -13,6 +13,7 @@ import {
   ELEMENTS_MAX,
   KEY_BYTES_MAX,
   KEYS_MAX,
+  LARGE_VALUE_LEVEL,
   STRING_BYTES_MAX,
   TRANSACTION_BYTES_MAX,
 } from './limits.ts'
@@ -76,6 +77,9 @@ const SET_EDIT_MEMBERS_MAX = 1_000
  * check the type of the key. A key refers to the database that `select` chose last.
  */
 export class KeyStore {
+  /** The release level of the cluster, which decides what the events may hold. */
+  featureLevel = 1
+  valueBytesMax = STRING_BYTES_MAX
   readonly #memory: MemoryPool
   readonly #listener: ChangeListener | undefined
   readonly #event = new EventWriter()
@@ -115,6 +119,10 @@ export class KeyStore {
   /** The latest time of a transaction, sweep or replayed event. It never decreases. */
   get clockMs(): number {
     return this.#clockMs
+  }
+
+  get secret(): HashSecret {
+    return this.#table.secret
   }
 
   get database(): number {
@@ -263,6 +271,27 @@ export class KeyStore {
     this.#put(key, { value, deadlineMs, owner })
   }
 
+  /** Replaces a range within a string, and keeps its deadline. A missing key counts as an empty string. */
+  spliceString(key: ByteString, start: number, deleteCount: number, text: ByteString): void {
+    const previous = this.#find(key) as Entry<ByteString> | undefined
+    const value = previous?.value ?? ''
+    if (previous === undefined || text.length >= value.length || this.featureLevel < LARGE_VALUE_LEVEL) {
+      const edited = value.slice(0, start) + text + value.slice(start + deleteCount)
+      this.setString(key, edited, previous?.deadlineMs)
+      return
+    }
+    checkLimit('the string', value.length - deleteCount + text.length, 'bytes', STRING_BYTES_MAX)
+    this.#trackOwner(previous.owner)
+    this.#event.spliceString(key, start, deleteCount, text)
+    const undo = this.#table.spliceString(key, start, deleteCount, text)
+    this.#record(key, workOf(key) + (start === value.length ? 0 : value.length >> 10), undo)
+  }
+
+  /** Returns an object that is replaced whenever a long string changes, under which results can be cached. */
+  versionOf(key: ByteString): object | undefined {
+    return this.#table.versionOf(key)
+  }
+
   /** Does nothing if the key is missing. */
   setDeadline(key: ByteString, deadlineMs: number): void {
     const entry = this.#find(key)
@@ -302,7 +331,7 @@ export class KeyStore {
     const entry = this.#open(key, Hash)
     const bytesBefore = entry.value.memoryBytes
     const previous = entry.value.set(unsharedCopy(field), unsharedCopy(value))
-    this.#event.setFields(key, [[field, value]])
+    this.#event.setFields(key, [field, value])
     this.#finishEdit(key, entry, bytesBefore, 0, () => entry.value.set(field, previous))
     return previous === undefined
   }

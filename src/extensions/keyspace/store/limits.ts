@@ -1,5 +1,7 @@
 import { LimitError } from '../limit-error.ts'
 
+/** The release level from which a string can exceed 1 MiB, and the log can hold an edit of a string. */
+export const LARGE_VALUE_LEVEL = 2
 export const KEY_BYTES_MAX = 4 * 1024
 export const STRING_BYTES_MAX = 1024 * 1024
 /** The size of all elements of a collection together. */

@@ -48,6 +48,8 @@ const INLINE_BYTES_MAX = 8 * CLASS_MASK - KEY
 /** With smaller pages, the page objects of a full keyspace do not fit in the CPU's cache. */
 const PAGE_BITS = 10
 const PAGE_SLOTS = 2 ** PAGE_BITS
+/** On average, an append copies this much of a string. The nodes of a rope then add at most a tenth to its memory. */
+const BYTES_PER_APPEND = 512
 const INT64_LENGTH_MAX = 20
 /** The cost of comparing one key with a prefix, in µs. */
 const SEARCH_WORK = { inlineRecord: 1 / 64, heapRecord: 1 / 16, prefixByte: 1 / 512 }
@@ -70,10 +72,17 @@ export function isInline(keyLength: number, valueLength: number): boolean {
   return keyLength + valueLength <= INLINE_BYTES_MAX
 }
 
+interface HeapPart {
+  readonly key: ByteString
+  readonly value: Value
+  /** The appends since the string was copied. V8 keeps each as a node of a rope, which takes about 50 bytes. */
+  readonly appendCount: number
+}
+
 class Page {
   readonly bytes: Buffer
   readonly view: DataView
-  readonly heapParts: ({ readonly key: ByteString; readonly value: Value } | undefined)[] = []
+  readonly heapParts: (HeapPart | undefined)[] = []
   /** A lower bound of the deadlines in the page, so that the search for expired keys can skip it. */
   deadlineMsMin = NO_DEADLINE
   /** The owner of all records, until they differ. This saves memory and a cache miss for each access. */
@@ -201,7 +210,8 @@ export class RecordSlabs {
     return (address & CLASS_MASK) === sizeClassOf(key, value)
   }
 
-  write(address: Address, key: ByteString, { value, deadlineMs, owner }: Entry): void {
+  /** Copies a string, unless `isUnshared` states that it keeps no other data in memory. */
+  write(address: Address, key: ByteString, { value, deadlineMs, owner }: Entry, isUnshared: boolean): void {
     const page = this.#pageOf(address)
     const position = positionOf(address)
     const index = indexOf(address)
@@ -209,11 +219,20 @@ export class RecordSlabs {
     if (typeof value === 'string' && !isOnHeap(address)) {
       page.bytes[position + VALUE_LENGTH] = value.length
       writeByteString(page.bytes, position + KEY + key.length, value)
-    } else if (page.heapParts[index]?.value !== value)
+    } else if (page.heapParts[index]?.value !== value) {
+      const previous = page.heapParts[index]
+      const isRope =
+        isUnshared && previous && previous.appendCount * BYTES_PER_APPEND < (value as string).length
       page.heapParts[index] = {
-        key: page.heapParts[index]?.key ?? unsharedCopy(key),
-        value: typeof value === 'string' ? unsharedCopy(value) : value,
+        key: previous?.key ?? unsharedCopy(key),
+        value: typeof value === 'string' && !isRope ? unsharedCopy(value) : value,
+        appendCount: isRope ? previous.appendCount + 1 : 0,
       }
+    }
+  }
+
+  versionOf(address: Address): object | undefined {
+    return this.#pageOf(address).heapParts[indexOf(address)]
   }
 
   read(address: Address): Entry {

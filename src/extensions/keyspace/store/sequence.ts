@@ -30,17 +30,6 @@ export function spliceSequence<Item>(
   return chunked
 }
 
-/** Returns the first index below `length` for which `isBefore` is false, by binary search. */
-export function firstIndexNotBefore(length: number, isBefore: (index: number) => boolean): number {
-  let low = 0
-  for (let high = length; low < high; ) {
-    const middle = (low + high) >> 1
-    if (isBefore(middle)) low = middle + 1
-    else high = middle
-  }
-  return low
-}
-
 /** A long sequence, stored in chunks so that an edit takes about the same time at any index. */
 class ChunkedArray<Item> implements Sequence<Item> {
   length: number

@@ -39,6 +39,8 @@ const CHECKPOINT = 13
 export const CHECKPOINT_FLAGS = { first: 1, last: 2 } as const
 /** Count, members. Does nothing if the key is missing. */
 const EDIT_SET = { add: 15, delete: 16 } as const
+/** Start, delete count, text. Does nothing if the key is missing. Needs release level 2. */
+const SPLICE_STRING = 17
 
 function hasDeadlineField(code: number): boolean {
   return (code >= PUT_STRING && code <= SET_ATTRIBUTES) || code === PUT_COLLECTION.set
@@ -105,7 +107,7 @@ export class EventWriter {
     this.#startEntry(typeof value === 'string' ? PUT_STRING : PUT_COLLECTION[value.type], key, entry)
     if (typeof value === 'string') this.#string(value)
     else if (value.size === 0) return
-    else if (value.type === 'hash') this.setFields(key, value.entries())
+    else if (value.type === 'hash') this.setFields(key, value.fieldsAndValues())
     else if (value.type === 'list') this.spliceList(key, 0, 0, value.items)
     else if (value.type === 'set') this.editSet(key, 'add', value.members())
     else this.spliceSortedSet(key, 0, 0, value)
@@ -126,13 +128,17 @@ export class EventWriter {
     this.#startEntry(SET_ATTRIBUTES, key, entry)
   }
 
-  setFields(key: ByteString, fields: readonly (readonly [ByteString, ByteString])[]): void {
+  setFields(key: ByteString, fieldsAndValues: readonly ByteString[]): void {
     this.#start(SET_FIELDS, key)
-    this.#count(fields.length)
-    for (const [field, value] of fields) {
-      this.#string(field)
-      this.#string(value)
-    }
+    this.#count(fieldsAndValues.length / 2)
+    for (const item of fieldsAndValues) this.#string(item)
+  }
+
+  spliceString(key: ByteString, start: number, deleteCount: number, text: ByteString): void {
+    this.#start(SPLICE_STRING, key)
+    this.#count(start)
+    this.#count(deleteCount)
+    this.#string(text)
   }
 
   deleteField(key: ByteString, field: ByteString): void {
@@ -264,6 +270,8 @@ export class EventReader extends Reader implements EncodedEntry {
       else if (code === FLUSH)
         table = tables[tables.indexOf(table)] = table.replaceWith(new EntryTable(memory, table.secret))
       else if (code === DELETE) table.set(key, undefined)
+      else if (code === SPLICE_STRING)
+        table.spliceString(key, this.unsignedVarint(), this.unsignedVarint(), this.#string())
       else if (hasDeadlineField(code)) this.#setEntry(table, code, key)
       else this.#editEntry(table, code, key)
     }

@@ -1,6 +1,7 @@
+import { firstIndexNotBefore } from '../../../base/collections.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { ElementMap } from './element-map.ts'
-import { firstIndexNotBefore, type Sequence, spliceSequence } from './sequence.ts'
+import { type Sequence, spliceSequence } from './sequence.ts'
 
 /** Only the store may call the methods that change a collection, because it must log each change. */
 export type Collection = Hash | List | UnorderedSet | SortedSet
@@ -11,10 +12,10 @@ export class Hash {
   readonly type = 'hash'
   /** The total length of all fields and values. */
   dataBytes = 0
-  readonly #values = new ElementMap<ByteString>()
+  readonly byName = new ElementMap<ByteString>()
 
   get size(): number {
-    return this.#values.size
+    return this.byName.size
   }
 
   get memoryBytes(): number {
@@ -22,22 +23,25 @@ export class Hash {
   }
 
   get(field: ByteString): ByteString | undefined {
-    return this.#values.get(field)
+    return this.byName.get(field)
   }
 
-  entries(): [ByteString, ByteString][] {
-    return this.#values.entries()
+  /** Returns each field, followed by its value. */
+  fieldsAndValues(): ByteString[] {
+    const items: ByteString[] = []
+    this.byName.forEach((field, value) => void items.push(field, value))
+    return items
   }
 
   /** Sets a field, or deletes it if `value` is undefined. Returns the previous value. */
   set(field: ByteString, value: ByteString | undefined): ByteString | undefined {
-    const previous = this.#values.get(field)
+    const previous = this.byName.get(field)
     if (previous !== undefined) this.dataBytes -= field.length + previous.length
     if (value !== undefined) {
-      if (previous === undefined) this.#values.add(field, value)
-      else this.#values.replace(field, value)
+      if (previous === undefined) this.byName.add(field, value)
+      else this.byName.replace(field, value)
       this.dataBytes += field.length + value.length
-    } else if (previous !== undefined) this.#values.delete([field])
+    } else if (previous !== undefined) this.byName.delete([field])
     return previous
   }
 }
@@ -83,7 +87,7 @@ export class UnorderedSet {
   /** The total length of all members. */
   dataBytes = 0
   readonly #slots: Slot[] = []
-  readonly #slotByMember = new ElementMap<Slot>()
+  readonly byName = new ElementMap<Slot>()
 
   get size(): number {
     return this.#slots.length
@@ -94,7 +98,7 @@ export class UnorderedSet {
   }
 
   has(member: ByteString): boolean {
-    return this.#slotByMember.get(member) !== undefined
+    return this.byName.get(member) !== undefined
   }
 
   /** `index` must be below `size`. */
@@ -111,21 +115,21 @@ export class UnorderedSet {
     if (this.has(member)) return false
     const slot = { member, index: this.size }
     this.#slots.push(slot)
-    this.#slotByMember.add(member, slot)
+    this.byName.add(member, slot)
     this.dataBytes += member.length
     return true
   }
 
   /** Returns whether the member existed. */
   delete(member: ByteString): boolean {
-    const slot = this.#slotByMember.get(member)
+    const slot = this.byName.get(member)
     if (slot === undefined) return false
     const last = this.#slots.at(-1)!
     last.index = slot.index
     this.#slots[slot.index] = last
     // In V8, an assignment to `length` releases unused capacity.
     this.#slots.length--
-    this.#slotByMember.delete([member])
+    this.byName.delete([member])
     this.dataBytes -= member.length
     return true
   }
@@ -146,7 +150,7 @@ export class SortedSet {
   dataBytes = 0
   #members: Sequence<ByteString> = []
   #scores: Sequence<number> = []
-  readonly #scoreByMember = new ElementMap<number>()
+  readonly byName = new ElementMap<number>()
 
   get size(): number {
     return this.#members.length
@@ -165,7 +169,7 @@ export class SortedSet {
   }
 
   scoreOf(member: ByteString): number | undefined {
-    return this.#scoreByMember.get(member)
+    return this.byName.get(member)
   }
 
   rankOf(member: ByteString): number | undefined {
@@ -187,10 +191,10 @@ export class SortedSet {
     const scores = this.#scores.slice(start, start + deleteCount)
     this.#members = spliceSequence(this.#members, start, deleteCount, added.members)
     this.#scores = spliceSequence(this.#scores, start, deleteCount, added.scores)
-    if (deleteCount > 0) this.#scoreByMember.delete(members)
+    if (deleteCount > 0) this.byName.delete(members)
     for (const member of members) this.dataBytes -= member.length
     added.members.forEach((member, index) => {
-      this.#scoreByMember.add(member, added.scores[index]!)
+      this.byName.add(member, added.scores[index]!)
       this.dataBytes += member.length
     })
     return { members, scores }
