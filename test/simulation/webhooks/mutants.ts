@@ -7,6 +7,7 @@ const RECEIVER = `${FOLDER}/receiver-state.js`
 const PROGRESS = `${FOLDER}/partition-progress.js`
 const COMMITTER = `${FOLDER}/progress-committer.js`
 const SCAN = `${FOLDER}/partition-scan.js`
+const BACKLOG = `${FOLDER}/backlog-index.js`
 const WORKER = `${FOLDER}/webhook-worker.js`
 const LOADER = `${FOLDER}/record-loader.js`
 
@@ -115,6 +116,13 @@ export const MUTANTS: readonly Mutant[] = [
     SCAN,
     'progress.setDetached(true);\n        this.#dependencies.onPositionChanged(progress);\n    }\n    close',
     '}\n    close',
+  ),
+  mutant('a backlog grows across a gap', BACKLOG, 'backlog.endOffset < offset ||', ''),
+  mutant(
+    'a backlog skips the records that a lookup left out',
+    BACKLOG,
+    'endOffset: nextOffset,',
+    'endOffset,',
   ),
   mutant(
     'only one webhook discovers a new partition',

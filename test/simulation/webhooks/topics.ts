@@ -62,6 +62,8 @@ export class Topics {
   /** The age of the oldest pending record of every dead-letter topic. */
   pendingAgeMs = Number.POSITIVE_INFINITY
   faults: TopicFaults
+  /** The number of records that reads and lookups have returned. */
+  readCount = 0
   readonly #random: Random
   #createdCount = 0
 
@@ -101,11 +103,11 @@ export class Topics {
     return {
       sourceTopics: {
         find: (name) => this.#find(name),
-        longPoll: (source, offset) => this.#follow(process, source, offset),
+        longPoll: (source, offset) => this.#read(process, source, offset, true),
         passBarrier: async () => !this.isStale,
         offsetAt: async () => null,
         endOf: () => Promise.resolve(null),
-        read: () => Promise.resolve(null),
+        read: (source, offset) => this.#read(process, source, offset, false),
         findByKeys: () => Promise.resolve(null),
       },
       lookups: {
@@ -129,14 +131,20 @@ export class Topics {
     return topic === undefined ? null : { topicId: topic.id, partitionCount: topic.logs.length }
   }
 
-  async #follow(process: SimulatedProcess, source: PartitionId, offset: number): Promise<SourcePage | null> {
+  async #read(
+    process: SimulatedProcess,
+    source: PartitionId,
+    offset: number,
+    waits: boolean,
+  ): Promise<SourcePage | null> {
     await process.sleep(this.#random.below(this.faults.delayMsMax))
     const log = this.logOf(source)
     if (log === undefined || this.#random.chance(this.faults.failureRate)) return null
-    if (log.endOffset <= offset) await waitForAppend(log, process)
+    if (waits && log.endOffset <= offset) await waitForAppend(log, process)
     const { startOffset, endOffset } = log
     const from = Math.max(offset, startOffset)
     const records = log.records.filter((record) => record.offset >= from).slice(0, this.faults.pageMax)
+    this.readCount += records.length
     const last = records.at(-1)
     const isComplete = last === undefined || last === log.records.at(-1)
     return { startOffset, endOffset: isComplete ? Math.max(from, endOffset) : last.offset + 1, records }
@@ -156,6 +164,7 @@ export class Topics {
       const record = offset < log.startOffset ? undefined : log.records.find((one) => one.offset === offset)
       return record === undefined ? [] : [{ ...record, source, topic: log.topic }]
     })
+    this.readCount += records.length
     return { records, endOffset: fetchedOffsets.at(-1)! + 1 }
   }
 }

@@ -176,7 +176,7 @@ describe('a webhook', () => {
   })
 
   it('can be updated but not created when the memory budget is exhausted', () => {
-    const fixture = new MachineFixture(limitedMemory(12_000))
+    const fixture = new MachineFixture(limitedMemory(20_000))
     for (const id of ['a', 'b']) fixture.put(id)
     expect(fixture.put('c')).toEqual({
       kind: 'too-many',

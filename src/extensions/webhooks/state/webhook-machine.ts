@@ -79,7 +79,7 @@ const SECRETS_MAX = 5
 const REPLAYS_MAX = 1_000
 /** A tenant's replays and webhooks up to these sizes need no spare memory. */
 const SMALL_REPLAY_RECORDS_MAX = 100
-const SMALL_TENANT_BYTES_MAX = 16_000
+const SMALL_TENANT_BYTES_MAX = 25_000
 
 /**
  * The state machine that stores one partition's webhooks and their delivery positions. `WebhookWorker` sends

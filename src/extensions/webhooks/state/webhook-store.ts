@@ -5,6 +5,7 @@ import { type PartitionMemory, unlimitedMemory } from '../../../state-machine/se
 import { partitionKey } from '../../../state-machine/service/output-buffer/output-buffer.ts'
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
 import { StateMap } from '../../../state-machine/state-map.ts'
+import { WEBHOOK_DEFAULTS } from '../definition.ts'
 import type { SharedOffset, Webhook, WebhookEvent, WebhookLiveStatus } from './commands.ts'
 import type { ReplayRemainder } from './delivery-cursor.ts'
 import {
@@ -24,8 +25,9 @@ export interface StoredWebhook {
   webhook: Webhook
   /** The estimated memory use of the webhook, excluding its cursors. */
   byteLength: number
-  /** The estimated memory use of the cursors and their unfinished deliveries. */
+  /** The estimated memory use of the cursors, and of their unfinished deliveries that are not prepaid. */
   cursorBytes: number
+  unfinishedCount: number
   readonly cursors: Map<string, DeliveryCursor>
   /** The names of the cursors that belong to replays. */
   readonly replays: Set<string>
@@ -52,21 +54,23 @@ const OVERHEAD_BYTES = 4_000
 export const CURSOR_BYTES = 1_000
 /** The memory of an unfinished delivery, in the cursor and in the worker. */
 export const UNFINISHED_DELIVERY_BYTES = 300
-/** This many of a webhook's unfinished deliveries may use the reserve, so that a few retries do not stop it. */
+/** A webhook is charged for this many deliveries when it is saved, so that full memory does not stop it. */
+const PREPAID_DELIVERIES = WEBHOOK_DEFAULTS.concurrency
+/** This many of a webhook's unfinished deliveries may use the pool's reserve, so that a few retries do not stop it. */
 const RESERVED_DELIVERIES_MAX = 100
 
-/** Returns the estimated memory use of a webhook, excluding its cursors. */
+/** Returns the estimated memory use of a webhook and its prepaid deliveries, excluding its cursors. */
 export function webhookBytes({ definition, owner }: Pick<Webhook, 'definition' | 'owner'>): number {
-  return OVERHEAD_BYTES + 2 * textBytes(JSON.stringify([definition, owner]))
+  return (
+    OVERHEAD_BYTES +
+    PREPAID_DELIVERIES * UNFINISHED_DELIVERY_BYTES +
+    2 * textBytes(JSON.stringify([definition, owner]))
+  )
 }
 
 /** Returns whether an event is a resume or a replay, which end a pause that the receiver has requested. */
 export function isRestart(event: WebhookEvent): boolean {
   return event.kind === 'changed' && (event.change.pause === null || isSameJson(event.change, {}))
-}
-
-function cursorBytesOf(cursor: DeliveryCursor | undefined): number {
-  return cursor === undefined ? 0 : CURSOR_BYTES + UNFINISHED_DELIVERY_BYTES * cursor.unfinished.size
 }
 
 /**
@@ -145,7 +149,14 @@ export class WebhookStore {
         if (tenant !== undefined) getOrCreate(this.#tenants, tenant, () => new Set()).add(webhook.id)
         const byteLength = webhookBytes(webhook)
         this.#charge(webhook, byteLength)
-        const stored = { webhook, byteLength, cursorBytes: 0, cursors: new Map(), replays: new Set<string>() }
+        const stored = {
+          webhook,
+          byteLength,
+          cursorBytes: 0,
+          unfinishedCount: 0,
+          cursors: new Map(),
+          replays: new Set<string>(),
+        }
         this.#webhooks.set(webhook.id, stored)
         this.onChange(webhook.id)
         return
@@ -198,9 +209,10 @@ export class WebhookStore {
       case 'cursor-dropped': {
         const stored = this.#webhooks.get(event.id)
         if (stored === undefined) return
-        this.#chargeCursors(stored, -cursorBytesOf(stored.cursors.get(event.cursor)))
+        stored.unfinishedCount -= stored.cursors.get(event.cursor)?.unfinished.size ?? 0
         stored.cursors.delete(event.cursor)
         stored.replays.delete(event.cursor)
+        this.#chargeCursors(stored)
         return
       }
       case 'shared-offset':
@@ -221,18 +233,21 @@ export class WebhookStore {
 
   #updateCursor(stored: StoredWebhook, update: CursorUpdate): void {
     const { cursors, replays } = stored
-    const bytesBefore = cursorBytesOf(cursors.get(update.cursor))
+    stored.unfinishedCount -= cursors.get(update.cursor)?.unfinished.size ?? 0
     const cursor = applyCursorUpdate(cursors.get(update.cursor), update)
     if (isCursorFinished(cursor)) cursors.delete(update.cursor)
     else cursors.set(update.cursor, cursor)
     if (isCursorFinished(cursor) || cursor.endOffset === null) replays.delete(update.cursor)
     else replays.add(update.cursor)
-    this.#chargeCursors(stored, cursorBytesOf(cursors.get(update.cursor)) - bytesBefore)
+    stored.unfinishedCount += cursor.unfinished.size
+    this.#chargeCursors(stored)
   }
 
-  #chargeCursors(stored: StoredWebhook, bytes: number): void {
-    stored.cursorBytes += bytes
-    this.#charge(stored.webhook, bytes)
+  #chargeCursors(stored: StoredWebhook): void {
+    const unpaidCount = Math.max(0, stored.unfinishedCount - PREPAID_DELIVERIES)
+    const bytes = CURSOR_BYTES * stored.cursors.size + UNFINISHED_DELIVERY_BYTES * unpaidCount
+    this.#charge(stored.webhook, bytes - stored.cursorBytes)
+    stored.cursorBytes = bytes
   }
 
   #charge(webhook: Webhook, bytes: number): void {
@@ -245,6 +260,7 @@ export class WebhookStore {
 
   /** Returns whether a webhook that has `count` unfinished deliveries has the memory for another. */
   canGrow(webhook: Webhook, count: number): boolean {
+    if (count < PREPAID_DELIVERIES) return true
     const account = this.memoryOf(webhook)
     if (count < RESERVED_DELIVERIES_MAX) return account.canGrow(UNFINISHED_DELIVERY_BYTES)
     if (

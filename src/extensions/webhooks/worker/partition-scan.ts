@@ -1,19 +1,13 @@
-import type { Environment } from '../../../base/environment.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { Wakeup } from '../../../base/timing.ts'
-import { WEBHOOK_ENDPOINT_HEADER } from '../../../model/formats/scheduled-webhook-records.ts'
-import type { Keyring } from '../../../model/security/keyring.ts'
 import type { Reader, SourcePage, SourceTopics } from '../../../state-machine/service/input/source-topics.ts'
 import type { PartitionId, SourceRecord } from '../../../state-machine/service/service-machine.ts'
-import { ParsedRecord } from '../filter/parsed-record.ts'
+import { type BacklogDependencies, BacklogIndex } from './backlog-index.ts'
 import { withoutForgedHeaders } from './broker-headers.ts'
 import type { PartitionProgress } from './partition-progress.ts'
 import { SubscriptionIndex } from './subscription-index.ts'
 
-export interface PartitionScanDependencies {
-  readonly sourceTopics: Pick<SourceTopics, 'longPoll'>
-  readonly environment: Environment
-  readonly keyring: Keyring
+export interface PartitionScanDependencies extends BacklogDependencies {
   /**
    * Called when a webhook joins or leaves the shared scan or reaches the end of a replay, so that its
    * position is committed.
@@ -21,6 +15,10 @@ export interface PartitionScanDependencies {
   onPositionChanged(progress: PartitionProgress): void
   /** Called when retention has deleted the records from a webhook's position to `endOffset`. */
   onRecordsMissed(progress: PartitionProgress, endOffset: number): void
+}
+
+type ScanPorts = Omit<PartitionScanDependencies, 'sourceTopics' | 'lookups' | 'cache'> & {
+  readonly sourceTopics: Pick<SourceTopics, 'longPoll'>
 }
 
 /** How long a shared scan waits for webhooks whose queues are full before it continues without them. */
@@ -38,7 +36,7 @@ export class PartitionScan {
   readonly subscriptions = new SubscriptionIndex()
   /** The subscribers whose webhooks cannot accept more records. */
   readonly #fullSubscribers = new Set<PartitionProgress>()
-  readonly #dependencies: PartitionScanDependencies
+  readonly #dependencies: ScanPorts
   /**
    * The partition reader that caught-up webhooks share, and that this reader is catching up with. Null for
    * the shared reader itself and for replays.
@@ -55,7 +53,7 @@ export class PartitionScan {
   readonly #wakeup = new Wakeup()
 
   constructor(
-    dependencies: PartitionScanDependencies,
+    dependencies: ScanPorts,
     source: PartitionId,
     topic: string,
     position: number,
@@ -190,21 +188,13 @@ export class PartitionScan {
 
   #offer(stored: SourceRecord): void {
     const record = withoutForgedHeaders(stored, this.#dependencies.keyring)
-    const parsed = new ParsedRecord(record)
-    const targetWebhook = parsed.header(WEBHOOK_ENDPOINT_HEADER) ?? null
-    // A record that is addressed to one webhook bypasses that webhook's filter.
-    const candidates =
-      targetWebhook === null
-        ? this.subscriptions.candidatesFor(parsed)
-        : this.subscriptions.forWebhook(targetWebhook)
-    for (const progress of candidates)
-      if (
-        record.offset >= progress.position &&
-        (targetWebhook !== null || progress.dispatcher.filter.matches(parsed))
-      ) {
-        progress.dispatcher.offer(progress, record)
-        if (progress.isFull) this.#fullSubscribers.add(progress)
-      }
+    for (const progress of this.subscriptions.recipientsOf(
+      record,
+      ({ position }) => record.offset >= position,
+    )) {
+      progress.dispatcher.offer(progress, record)
+      if (progress.isFull) this.#fullSubscribers.add(progress)
+    }
   }
 
   /**
@@ -243,10 +233,11 @@ export class PartitionScan {
 
 /**
  * Manages the readers of one partition: a scan that all caught-up webhooks share, and a dedicated scan for
- * each lagging webhook or replay.
+ * each lagging webhook or replay. Lagging webhooks share their reads through `backlogs`.
  */
 export class PartitionScanManager {
   readonly sharedScan: PartitionScan
+  readonly backlogs: BacklogIndex
   readonly #dependencies: PartitionScanDependencies
   readonly #dedicatedScans = new Set<PartitionScan>()
   /** The offset last submitted for commit for the partition reader that caught-up webhooks share. */
@@ -255,7 +246,9 @@ export class PartitionScanManager {
   constructor(dependencies: PartitionScanDependencies, source: PartitionId, topic: string, position: number) {
     this.#dependencies = dependencies
     this.committedOffset = position
-    this.sharedScan = new PartitionScan(dependencies, source, topic, position, null, (progress) =>
+    this.backlogs = new BacklogIndex(dependencies, source, topic)
+    const ports = this.#portsWith((_, offset, readers) => this.backlogs.read('longPoll', offset, readers))
+    this.sharedScan = new PartitionScan(ports, source, topic, position, null, (progress) =>
       this.#detach(progress),
     )
   }
@@ -301,11 +294,13 @@ export class PartitionScanManager {
     progress.scan?.leave(progress)
     progress.isExpiring = false
     if (progress.endOffset !== null) return
+    this.backlogs.track(progress)
     progress.setDetached(true)
     this.#dependencies.onPositionChanged(progress)
   }
 
   close(): void {
+    this.backlogs.prune(true)
     this.sharedScan.close()
     for (const scan of this.#dedicatedScans) scan.close()
   }
@@ -313,14 +308,23 @@ export class PartitionScanManager {
   #detach(progress: PartitionProgress): void {
     progress.setDetached(true)
     this.#dependencies.onPositionChanged(progress)
+    this.backlogs.track(progress)
     this.#startDedicatedScan(progress, this.sharedScan)
   }
 
   #startDedicatedScan(progress: PartitionProgress, sharedScan: PartitionScan | null): void {
     const { source, topic } = this.sharedScan
-    const scan = new PartitionScan(this.#dependencies, source, topic, progress.position, sharedScan, () => {})
+    const ports =
+      sharedScan === null
+        ? this.#dependencies
+        : this.#portsWith(() => this.backlogs.catchUp(progress, sharedScan.position))
+    const scan = new PartitionScan(ports, source, topic, progress.position, sharedScan, () => {})
     this.#addDedicatedScan(scan)
     scan.join(progress)
+  }
+
+  #portsWith(longPoll: SourceTopics['longPoll']): ScanPorts {
+    return { ...this.#dependencies, sourceTopics: { longPoll } }
   }
 
   #addDedicatedScan(added: PartitionScan): void {

@@ -1,5 +1,7 @@
 import { getOrCreate } from '../../../base/collections.ts'
-import type { ParsedRecord } from '../filter/parsed-record.ts'
+import { WEBHOOK_ENDPOINT_HEADER } from '../../../model/formats/scheduled-webhook-records.ts'
+import type { SourceRecord } from '../../../state-machine/service/service-machine.ts'
+import { ParsedRecord } from '../filter/parsed-record.ts'
 import type { RecordFilter } from '../filter/record-filter.ts'
 import type { PartitionProgress } from './partition-progress.ts'
 
@@ -59,14 +61,24 @@ export class SubscriptionIndex {
     if (byValue.size === 0) this.#byHeader.delete(key.name)
   }
 
-  /** Returns the subscription of one webhook, or an empty array if it has none. */
-  forWebhook(id: string): readonly PartitionProgress[] {
-    const progress = this.#byWebhookId.get(id)
-    return progress === undefined ? [] : [progress]
+  /** Yields the subscribers that `isWaiting` selects and that get a record. */
+  *recipientsOf(
+    record: SourceRecord,
+    isWaiting: (progress: PartitionProgress) => boolean,
+  ): Iterable<PartitionProgress> {
+    const parsed = new ParsedRecord(record)
+    const targetId = parsed.header(WEBHOOK_ENDPOINT_HEADER)
+    if (targetId !== undefined) {
+      // A record that is addressed to one webhook bypasses that webhook's filter.
+      const target = this.#byWebhookId.get(targetId)
+      if (target !== undefined && isWaiting(target)) yield target
+    } else
+      for (const progress of this.#candidatesFor(parsed))
+        if (isWaiting(progress) && this.#filters.get(progress)!.matches(parsed)) yield progress
   }
 
   /** Yields the subscribers whose filters may match a record. */
-  *candidatesFor(record: ParsedRecord): Generator<PartitionProgress, void, undefined> {
+  *#candidatesFor(record: ParsedRecord): Generator<PartitionProgress, void, undefined> {
     yield* this.#unindexed
     for (const [name, byValue] of this.#byHeader) {
       const value = record.header(name)

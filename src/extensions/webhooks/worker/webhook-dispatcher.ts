@@ -179,7 +179,7 @@ export class WebhookDispatcher {
       this.#restoring > 0 ||
       (this.#ready.size >= READY_MAX && !this.#mayReadAhead(count)) ||
       this.#parkedCount >= this.#parkedMax ||
-      (count > 0 && !this.#dependencies.canGrow(this.#webhook, count))
+      !this.#dependencies.canGrow(this.#webhook, count)
     this.#wasFull ||= isFull
     return isFull
   }

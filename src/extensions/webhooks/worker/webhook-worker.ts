@@ -119,6 +119,8 @@ export class WebhookWorker implements ServiceWorker {
     })
     this.#scanDependencies = {
       sourceTopics,
+      lookups,
+      cache: store.memory.cache,
       environment,
       keyring,
       onPositionChanged: (progress) => this.#committer.markDirty(progress),
@@ -284,9 +286,10 @@ export class WebhookWorker implements ServiceWorker {
     return found
   }
 
-  /** Stops reading the topics that no webhook subscribes to. */
+  /** Stops reading the topics that no webhook subscribes to, and frees the backlogs of removed webhooks. */
   #pruneUnusedTopics(): void {
     this.#shouldPruneTopics = false
+    for (const { backlogs } of this.#scans.values()) backlogs.prune()
     const subscribed = new Set<string>()
     for (const [, stored] of this.#store.entries())
       for (const name of topicsReadBy(stored)) subscribed.add(name)
@@ -387,6 +390,8 @@ export class WebhookWorker implements ServiceWorker {
     const scans = this.#scansOf(progress)
     const { id, webhook } = progress.dispatcher
     const isStopped = progress.isExpiring ? this.#store.denied.has(id) : webhook.pause !== null
+    // A scan that catches up may hold a page that was selected with the previous filter.
+    if (hasFilterChanged && !progress.isExpiring) progress.scan?.leave(progress)
     if (isStopped) scans.stopReading(progress)
     else if (progress.scan === null) scans.startReading(progress)
     // Rejoin, because subscribers are indexed by their filter.
