@@ -1,9 +1,11 @@
 import { textBytes } from '../../../base/byte-account.ts'
 import { getOrCreate, isSameJson, sumBy } from '../../../base/collections.ts'
 import type { MemoryAccount } from '../../../base/memory-pool.ts'
+import type { PageRequest } from '../../../base/page-collector.ts'
 import { type PartitionMemory, unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
 import { partitionKey } from '../../../state-machine/service/output-buffer/output-buffer.ts'
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
+import { SortedStateMap } from '../../../state-machine/sorted-state-map.ts'
 import { StateMap } from '../../../state-machine/state-map.ts'
 import { WEBHOOK_DEFAULTS } from '../definition.ts'
 import type { SharedOffset, Webhook, WebhookEvent, WebhookLiveStatus } from './commands.ts'
@@ -78,7 +80,7 @@ export function isRestart(event: WebhookEvent): boolean {
  * each source partition.
  */
 export class WebhookStore {
-  readonly #webhooks = new StateMap<string, StoredWebhook>()
+  readonly #webhooks = new SortedStateMap<StoredWebhook>()
   readonly #sharedOffsets = new StateMap<string, SharedOffset>()
   /** The names of each tenant's webhooks. */
   readonly #tenants = new Map<string, Set<string>>()
@@ -117,8 +119,9 @@ export class WebhookStore {
     return this.#webhooks.get(id)
   }
 
-  entries(): IterableIterator<[string, StoredWebhook]> {
-    return this.#webhooks.entries()
+  /** Returns all webhooks, or those of one page of the list. */
+  entries(page?: PageRequest): Iterable<[string, StoredWebhook]> {
+    return page === undefined ? this.#webhooks.entries() : this.#webhooks.page(page)
   }
 
   /** Returns the names of a tenant's webhooks in this partition. */
