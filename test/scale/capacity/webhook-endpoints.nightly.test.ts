@@ -13,7 +13,9 @@ const isPaused = (endpoint: number) => endpoint % 10 === 1
 const idOf = (endpoint: number) => `ep_${String(endpoint).padStart(24, '0')}`
 const tenantOf = (endpoint: number) => `customer-${endpoint}`
 
-it('delivers to 25,000 endpoints while a tenth is down and a tenth is paused', { timeout: CAPACITY_TIMEOUT_MS }, async () => {
+it('delivers to 25,000 endpoints while a tenth is down and a tenth is paused', {
+  timeout: CAPACITY_TIMEOUT_MS,
+}, async () => {
   const receiver = await WebhookReceiver.open()
   onTestFinished(() => receiver.close())
   /** Has a bit for each cycle whose event an endpoint has accepted. */

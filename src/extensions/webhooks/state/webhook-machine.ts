@@ -236,7 +236,8 @@ export class WebhookMachine
     const consider = ({ webhook }: StoredWebhook): void => {
       if (query.only === undefined || this.#isFailing(webhook)) names.add(webhook.id)
     }
-    if (query.tenant === undefined) for (const [, stored] of this.store.entries(query.only ? undefined : query.page)) consider(stored)
+    if (query.tenant === undefined)
+      for (const [, stored] of this.store.entries(query.only ? undefined : query.page)) consider(stored)
     else for (const id of this.store.namesOf(query.tenant)) consider(this.store.get(id)!)
     const states: WebhookState[] = []
     let byteLength = 0
