@@ -5,6 +5,7 @@ import { anyValue, printablePeerMessage } from '../../base/peer-schemas.ts'
 import { oldTimeZoneDataWarnings, timeZoneDataVersion } from '../../base/time-zone-data.ts'
 import { type BackupStatus, mainBackup } from '../../model/broker/backup-status.ts'
 import type {
+  Capacity,
   HealthProblem,
   HealthReport,
   HealthVisibility,
@@ -31,6 +32,7 @@ import { type ConfigComparison, serveConfigComparison } from './config-compariso
 import { HangingTransactions, type TransactionTracker } from './hanging-transactions.ts'
 import {
   brokerWarnings,
+  capacityWarnings,
   clusterWarnings,
   configWarnings,
   listing,
@@ -62,6 +64,7 @@ interface BrokerHealthDependencies extends Omit<ClusterContext, 'peers' | 'logge
   readonly security: { readonly logins: { readonly recentFailureCount: number } }
   readonly secretsKey: { readonly problem: string | null }
   readonly backups: () => readonly BackupStatus[]
+  readonly capacities: () => Iterable<Capacity>
   readonly tlsByListener: ReadonlyMap<string, { readonly certificateExpiresMs: number | null }>
   readonly httpServer: { readonly metrics: { readonly unscrapedMs: number } } | null
 }
@@ -174,6 +177,7 @@ export class BrokerHealth {
       problems,
       brokerWarnings: [
         ...this.#brokerWarnings(),
+        ...capacityWarnings(this.#dependencies.capacities()),
         ...oldTimeZoneDataWarnings(calendarMs(environment)),
         ...(await resourceWarnings(environment, this.#dependencies.services.healthWarnings(), isVisible)),
       ],

@@ -5,11 +5,13 @@ import { groupBy } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { printablePeerMessage } from '../../base/peer-schemas.ts'
 import { type BackupStatus, isBackupOld } from '../../model/broker/backup-status.ts'
-import type {
-  HealthVisibility,
-  HealthWarning,
-  ResourceCondition,
-  ResourceWarning,
+import {
+  CAPACITY_WARNING_USAGE,
+  type Capacity,
+  type HealthVisibility,
+  type HealthWarning,
+  type ResourceCondition,
+  type ResourceWarning,
 } from '../../model/broker/health-report.ts'
 import { countHosts } from '../../model/broker/host.ts'
 import type { BrokerImage } from '../metadata/broker-image.ts'
@@ -217,6 +219,17 @@ function describeDifference({ name, groups }: ConfigDifference): string {
     return `${value} on ${group.brokerIds.length === 1 ? 'broker' : 'brokers'} ${formatItems(group.brokerIds)}`
   })
   return `the brokers differ in ${name}: ${parts.join('; ')}`
+}
+
+/** Returns a warning for each capacity that is almost used up. Of those with the same label, it shows the first. */
+export function capacityWarnings(capacities: Iterable<Capacity>): HealthWarning[] {
+  const warnings = new Map<string, HealthWarning>()
+  for (const [label, used, max, setting] of capacities) {
+    if (used === 0 || used < max * CAPACITY_WARNING_USAGE || warnings.has(label)) continue
+    const message = `${label}: ${Math.floor((100 * used) / max)}% of the limit is in use`
+    warnings.set(label, { kind: 'capacity-almost-full', message, nextStep: `Raise ${setting}.` })
+  }
+  return [...warnings.values()]
 }
 
 /** Returns one warning for each condition of the services' resources. It counts the resources that the client cannot see. */

@@ -54,13 +54,13 @@ export const gatewayOptions = {
       { min: 1, scope: 'broker' },
     ),
     'http.max.waiting.requests': int(
-      '2048',
-      'Maximum number of open HTTP long polls and streams, and at most half of http.max.connections. A user who has less than 1/16 of http.max.waiting.requests.per.user is exempt.',
+      '8192',
+      'Maximum number of open HTTP long polls and streams, and at most half of http.max.connections. A user is exempt while it has less than 1/16 of http.max.waiting.requests.per.user of a kind.',
       { min: 1 },
     ),
     'http.max.waiting.requests.per.user': int(
-      '256',
-      'Maximum number of open HTTP long polls and streams of one user.',
+      '4096',
+      'Maximum number of open HTTP long polls and streams of one user, for each kind: job queues, locks, topics and so on. Without authentication, all clients are one user.',
       { min: 1 },
     ),
     'endpoint.max.connections.per.user': int(

@@ -55,6 +55,7 @@ import { registerRedriveProgress } from '../service-host/redrive-progress.ts'
 import { LazyShareDelivery } from '../share/lazy-share-delivery.ts'
 import { LazyShareState } from '../share/state/lazy-share-state.ts'
 import type { AdminComponents, BrokerAdminBackend } from './admin-backend.ts'
+import { brokerCapacities } from './broker-capacities.ts'
 import type { BrokerComponents, ResolvedSettings, ServingComponents } from './broker-components.ts'
 import { createBrokerDispatcher } from './broker-dispatcher.ts'
 import type { BrokerHttpServer } from './broker-http-server.ts'
@@ -350,7 +351,10 @@ async function openComponents(
   add(opened, { links: new LazyLinkControl({ ...hosting, ...opened, owners: opened.services.owners }) })
   const heldPartitions = () => opened.logMaintenance?.heldPartitions ?? []
   const backups = () => opened.clusterSnapshots?.backups ?? []
-  add(opened, { health: new BrokerHealth({ ...settings, ...opened, secretsKey, heldPartitions, backups }) })
+  const capacities = () => brokerCapacities(settings, opened)
+  add(opened, {
+    health: new BrokerHealth({ ...settings, ...opened, secretsKey, heldPartitions, backups, capacities }),
+  })
   await opened.services.start()
   await opened.shareState.start()
   await opened.shareState.importFromKafka()

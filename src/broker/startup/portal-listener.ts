@@ -10,8 +10,7 @@ import type { ResolvedSettings } from './broker-components.ts'
 import type { BrokerHttpServer } from './broker-http-server.ts'
 
 const BODY_BYTES_MAX = 64 * 1024
-/** One tenant may have this fraction of the waiting requests that one user may have. */
-const TENANT_WAITING_SHARE = 1 / 16
+const TENANT_WAITING_MAX = 16
 /** The fraction of the free file descriptors for the portal's authenticated connections, and for its others. */
 const DESCRIPTOR_SHARE = 1 / 4
 const REJECT_ALL: Authenticator = { verifyPassword: async () => null, verifyToken: async () => null }
@@ -40,9 +39,7 @@ export async function openPortalListener(
       limits['endpoint.max.unauthenticated.connections'],
       connectionsMax,
     ),
-    'http.max.waiting.requests.per.user': Math.ceil(
-      limits['http.max.waiting.requests.per.user'] * TENANT_WAITING_SHARE,
-    ),
+    'http.max.waiting.requests.per.user': TENANT_WAITING_MAX,
   })
   httpServer?.admissions.push(admission)
   settings.admission.otherTraffic.push(() => admission.sliceCount)

@@ -1,6 +1,7 @@
 import type { ByteAccount } from '../../base/byte-account.ts'
 import { getOrCreate, sumBy } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
+import type { Capacity } from '../../model/broker/health-report.ts'
 import type { UserQuotas } from '../../model/broker/user-traffic.ts'
 import type { FairQueue, FairQueueScheduler } from './fair-queue.ts'
 
@@ -12,8 +13,8 @@ export const DEFAULT_ADMISSION_LIMITS = {
   'endpoint.max.connections.per.user': 2 ** 31 - 1,
   'endpoint.max.unauthenticated.connections': 2_048,
   'endpoint.request.memory.max.bytes': 64 * 1024 * 1024,
-  'http.max.waiting.requests': 2_048,
-  'http.max.waiting.requests.per.user': 256,
+  'http.max.waiting.requests': 8_192,
+  'http.max.waiting.requests.per.user': 4_096,
 }
 
 /** The TCP accept queue length passed to `listen`. The kernel caps it at `net.core.somaxconn`. */
@@ -59,6 +60,7 @@ export interface EndpointState {
   readonly waiting: ByteAccount
   /** The number of rejected requests and closed connections, by the name of the limit. */
   readonly rejections: ReadonlyMap<string, number>
+  capacities(): Iterable<Capacity>
 }
 
 /**

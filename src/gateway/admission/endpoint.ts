@@ -3,6 +3,7 @@ import type { DescriptorBudget } from '../../base/descriptor-budget.ts'
 import { ErrorBoundary, type ErrorBoundaryOptions } from '../../base/error-boundary.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
 import type { Encryption } from '../../base/tls-termination-types.ts'
+import type { Capacity } from '../../model/broker/health-report.ts'
 import type { Isolation } from '../../model/broker/isolation.ts'
 import type { ListenerAuth } from '../../model/security/permissions.ts'
 import {
@@ -206,6 +207,25 @@ export class Endpoint implements EndpointState {
       : (selectVictim(account, false) ??
         (userConnectionCount === 0 ? selectVictim(largest, false) : undefined))
     return evict(victim, isFull ? this.#limits.connectionsLimitName : FILE_LIMIT_NAME)
+  }
+
+  *capacities(): Iterable<Capacity> {
+    const { name, connectionCount, waiting } = this
+    yield [
+      `${name} connections`,
+      connectionCount,
+      this.#limits.connectionsMax,
+      this.#limits.connectionsLimitName,
+    ]
+    const connectionsMax = this.admission.limits[USER_LIMIT_NAME]
+    for (const { slots } of this.accounts)
+      yield [`${name} connections of a user`, slots.size, connectionsMax, USER_LIMIT_NAME]
+    if (name !== 'http') return
+    const limit = 'http.max.waiting.requests'
+    yield ['waiting requests', waiting.usedBytes, waiting.capacityBytes, `${limit} and http.max.connections`]
+    for (const { waitingByKind } of this.accounts)
+      for (const [kind, { usedBytes, capacityBytes }] of waitingByKind)
+        yield [`waiting ${kind} requests of a user`, usedBytes, capacityBytes, `${limit}.per.user`]
   }
 
   get accounts(): Iterable<UsageAccount> {

@@ -1,4 +1,5 @@
 import { ByteAccount } from '../../base/byte-account.ts'
+import { getOrCreate, sumBy } from '../../base/collections.ts'
 import type { TrafficDirection, UserQuotas, UserTraffic } from '../../model/broker/user-traffic.ts'
 import type { AdmissionControl, EndpointState, EvictableConnection } from './admission-control.ts'
 import { FairQueue, UNIT_BYTES } from './fair-queue.ts'
@@ -26,8 +27,8 @@ export class UsageAccount implements UserTraffic {
   readonly queue: FairQueue
   /** The bytes of requests in progress and of unsent responses. */
   readonly memory: ByteAccount
-  /** The number of HTTP long polls and streams, or of Redis commands that await their result. */
-  readonly waiting: ByteAccount
+  /** The accounts that `waiting` has returned, by kind. */
+  readonly waitingByKind = new Map<string, ByteAccount>()
   readonly #endpoint: AccountOwner
   #userQuotas: UserQuotas | null = null
 
@@ -35,7 +36,6 @@ export class UsageAccount implements UserTraffic {
     this.#endpoint = endpoint
     this.user = user
     this.memory = createUserShare(endpoint.memory, endpoint.memory.capacityBytes / 2)
-    this.waiting = createUserShare(endpoint.waiting, endpoint.waitingPerUserMax)
     this.queue = new FairQueue(endpoint.admission, (ms) => this.chargeTime(ms))
   }
 
@@ -46,8 +46,14 @@ export class UsageAccount implements UserTraffic {
     return delayMs
   }
 
+  waiting(kind: string): ByteAccount {
+    return getOrCreate(this.waitingByKind, kind, this.#createWaiting)
+  }
+
+  readonly #createWaiting = () => createUserShare(this.#endpoint.waiting, this.#endpoint.waitingPerUserMax)
+
   get waitingCount(): number {
-    return this.waiting.usedBytes
+    return sumBy([...this.waitingByKind.values()], ({ usedBytes }) => usedBytes)
   }
 
   nextSlice(bytes: number): Promise<void> {

@@ -323,6 +323,9 @@ function allowedMethods(path: string, routes: Iterable<HttpRoute>): readonly str
   return [...routes].filter(matchesPath).map(({ method }) => method)
 }
 
+/** The request memory that a waiting request's slot covers. Idle clients would otherwise use up that of busy ones. */
+const WAITING_SLOT_BYTES = 8 * 1024
+
 function isLongLived({ longPolls }: HttpRoute, body: unknown): boolean {
   return typeof longPolls === 'function' ? longPolls(body) : longPolls === true
 }
@@ -338,10 +341,10 @@ async function handle(
   options: FastifyRouterOptions,
 ): Promise<FastifyReply | undefined> {
   const exchange = exchangeOf(request)
-  const { connection, response, chargedBytes } = exchange
+  const { connection, response } = exchange
   const { slot } = connection
   const { account } = slot
-  const { waiting } = account
+  const waiting = account.waiting(typeof route.requires === 'string' ? 'other' : route.requires.type)
   const waitingCount = isLongLived(route, request.body) ? 1 : 0
   if (waitingCount > 0 && !waiting.fits(1)) {
     const limit = `http.max.waiting.requests${waiting.fitsLocally(1) ? '' : '.per.user'}`
@@ -353,6 +356,9 @@ async function handle(
   }
   exchange.isTimed = waitingCount === 0
   waiting.add(waitingCount)
+  if (waitingCount > 0)
+    connection.chargeMemory(exchange, -Math.min(exchange.chargedBytes, WAITING_SLOT_BYTES))
+  const { chargedBytes } = exchange
   slot.pin(chargedBytes)
   const end = (): void => {
     waiting.add(-waitingCount)

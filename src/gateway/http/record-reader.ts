@@ -124,7 +124,8 @@ export class RecordReader {
     if (aborted.aborted) return []
     const closeConnection = (): void => connection.close()
     aborted.addEventListener('abort', closeConnection, { once: true })
-    const maxBytes = Math.min(PAGE_BYTES_MAX, Math.ceil(USER_BYTES_MAX / Math.max(1, traffic.waitingCount)))
+    const readerCount = Math.max(1, traffic.waiting('topic').usedBytes)
+    const maxBytes = Math.min(PAGE_BYTES_MAX, Math.ceil(USER_BYTES_MAX / readerCount))
     const limits = {
       maxWaitMs,
       minBytes: 1,

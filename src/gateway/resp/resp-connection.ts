@@ -339,7 +339,8 @@ export class RespConnection implements RespClient, DirectReader {
     if (this.#isDraining || count >= PENDING_COMMANDS_MAX || this.#pendingBytes >= PENDING_BYTES_MAX)
       return false
     if (this.#pendingBytes === 0) return true
-    if (count >= READ_AHEAD_MIN && this.#slot.account.waiting.usedBytes >= USER_READ_AHEAD_MAX) return false
+    if (count >= READ_AHEAD_MIN && this.#slot.account.waiting('command').usedBytes >= USER_READ_AHEAD_MAX)
+      return false
     return this.#slot.fits(PIPELINING_FREE_BYTES_MIN)
   }
 
@@ -418,7 +419,7 @@ export class RespConnection implements RespClient, DirectReader {
   #admit({ isAllowedBeforeAuth, isNeverShed, requires }: RespServerCommand): ErrorReply | null {
     const authError = isAllowedBeforeAuth === true ? null : this.login.authError
     if (authError !== null) return authError
-    if (!this.#slot.account.waiting.fits(1) && isNeverShed !== true) {
+    if (!this.#slot.account.waiting('command').fits(1) && isNeverShed !== true) {
       this.#slot.recordRejection(COMMANDS_LIMIT_NAME)
       return OVERLOADED
     }
@@ -450,7 +451,7 @@ export class RespConnection implements RespClient, DirectReader {
   /** Charges an incomplete command to the user, and returns the function that completes it. */
   #startCommand(isFromSession: boolean, bytes: number): (encoded: string) => void {
     const pending = this.#replies.reserve(isFromSession, bytes)
-    this.#slot.account.waiting.add(1)
+    this.#slot.account.waiting('command').add(1)
     this.#slot.add(bytes)
     this.#pendingBytes += bytes
     if (pending.commandCount === 1) this.#respond = this.#responderFor(pending)
@@ -465,7 +466,7 @@ export class RespConnection implements RespClient, DirectReader {
       this.#replies.complete(pending, this.#isClosed ? '' : encoded)
       this.#scheduleFlush()
       if (pending.completedCount < pending.commandCount) return
-      account.waiting.add(-pending.commandCount)
+      account.waiting('command').add(-pending.commandCount)
       this.#slot.add(-pending.bytes)
       this.#pendingBytes -= pending.bytes
       if (account.slots.size === 0) this.#slot.endpoint.removeAccountIfUnused(account)

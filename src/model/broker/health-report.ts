@@ -26,6 +26,12 @@ export interface HealthWarning extends HealthProblem {
   readonly nextStep: string
 }
 
+/** The use of something that a setting limits. `setting` completes the sentence "Raise ...". */
+export type Capacity = readonly [label: string, used: number, max: number, setting: string]
+
+/** The part of a capacity from which `millrace cluster health` warns. */
+export const CAPACITY_WARNING_USAGE = 0.8
+
 /** A condition of a service's resources that needs an operator. All resources that have it share one warning. */
 export interface ResourceCondition extends Omit<HealthWarning, 'message'> {
   /** The text before the list of names, such as "queues that are almost full". */

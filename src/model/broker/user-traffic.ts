@@ -21,8 +21,11 @@ export interface UserQuotas {
 export interface UserTraffic extends Omit<UserQuotas, 'chargeTime'> {
   /** Resolves in the user's next time slice. Await it before CPU work on `bytes` of data that follows I/O. */
   nextSlice(bytes: number): Promise<void>
-  /** The number of the user's open long polls and streams on this listener. */
-  readonly waitingCount: number
+  /**
+   * Counts the user's waiting requests of one kind on this listener: Redis commands, or the long polls and streams
+   * of one resource type. Each kind has its own slots, so that idle workers cannot keep a client from a lock.
+   */
+  waiting(kind: string): ByteAccount
   /** The user's request memory on this listener. */
   readonly memory: ByteAccount
 }

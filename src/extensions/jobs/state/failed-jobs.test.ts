@@ -135,3 +135,12 @@ describe.each([
     expect([memory.state.usedBytes, memory.disk.usedBytes, reservedBytes]).toEqual([0, 0, 0])
   })
 })
+
+it('warns when a queue has 80% of the job names that it can have', () => {
+  const warned = () =>
+    [...fixture.jobs.machine.healthWarnings()].flatMap((each) => each?.condition.kind ?? [])
+  enqueue(...many(790).map((_, index) => ({ name: `task ${index}` })))
+  expect(warned()).toEqual([])
+  enqueue(...many(10).map((_, index) => ({ name: `other ${index}` })))
+  expect(warned()).toEqual(['queue-near-count-limit'])
+})

@@ -231,8 +231,8 @@ describe('a queue', () => {
     ])
   })
 
-  it('serves 1,000 waiting workers and rejects more', () => {
-    for (let count = 0; count < 1_000; count++) fixture.submit(takeCommand({ waitMs: 1_000, countMax: 1 }))
+  it('serves 10,000 waiting workers and rejects more', () => {
+    for (let count = 0; count < 10_000; count++) fixture.submit(takeCommand({ waitMs: 1_000, countMax: 1 }))
     expect(fixture.execute(takeCommand({ waitMs: 1 }))).toMatchObject({ reason: 'too-many-workers' })
     enqueue(...many(1_000))
     expect(counts().running).toBe(1_000)

@@ -1,15 +1,22 @@
 import { sumBy } from '../../../base/collections.ts'
-import type { ResourceCondition, ResourceWarning } from '../../../model/broker/health-report.ts'
+import {
+  CAPACITY_WARNING_USAGE,
+  type ResourceCondition,
+  type ResourceWarning,
+} from '../../../model/broker/health-report.ts'
 import type { ScrapeTime, ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
 import { JOB_COUNTERS, JOB_HISTOGRAMS, JOBS_BY_NAME_METRIC, NAME_COUNTERS, QUEUE_GAUGES } from '../metrics.ts'
+import { RUNNING_JOBS_MAX } from '../queue-settings.ts'
 import type { JobStatus } from '../run-messages.ts'
 import { JOB_STATES, type QueueActivity, type QueueStatus } from './job-commands.ts'
 import { type Job, jobIdOf, nameIdOfLane } from './job-row.ts'
 import { JobTable } from './job-table.ts'
 import { type Handlers, haveMismatch } from './leases/handler-lists.ts'
 import type { WaitingWorkers } from './leases/waiting-workers.ts'
+import { GROUPS_MAX } from './limits/job-groups.ts'
 import { describeActivity } from './queue-activity.ts'
 import type { Queue, QueueStore } from './queue-store.ts'
+import { TEXTS_MAX } from './text-table.ts'
 
 /**
  * Further queues share the series `__other`, which bounds the time and size of a scrape. The partitions divide these
@@ -27,8 +34,6 @@ const STALL_WITHOUT_WORKERS_MS = 60_000
 const STALL_WITH_WORKERS_MS = 900_000
 /** How long a schedule's job must wait until the absence of a worker for it is more than a restart. */
 const OBSTACLE_MS = 30_000
-/** The part of its memory or disk space from which a queue has the condition `ALMOST_FULL`. */
-const ALMOST_FULL_USAGE = 0.8
 
 const ALMOST_FULL: ResourceCondition = {
   kind: 'queue-almost-full',
@@ -36,6 +41,13 @@ const ALMOST_FULL: ResourceCondition = {
   label: 'job queues that are full or almost full',
   nextStep:
     'A full queue rejects new jobs. Run `millrace job errors QUEUE`, and retry or delete the failed jobs. Otherwise add workers, shorten the retention, or raise service.memory.bytes or service.storage.bytes.',
+}
+
+const NEAR_COUNT_LIMIT: ResourceCondition = {
+  kind: 'queue-near-count-limit',
+  type: 'queue',
+  label: 'job queues that have almost as many job names, groups or running jobs as a queue can have',
+  nextStep: 'Spread the jobs over more queues, and keep IDs out of job names.',
 }
 
 /** Computes the health and the metrics of job queues. */
@@ -130,12 +142,20 @@ export class QueueMonitor {
   }
 
   *healthWarnings(): Generator<ResourceWarning | null, void, undefined> {
-    for (const queue of [...this.#queues.from()])
-      yield this.#isAlmostFull(queue) ? { condition: ALMOST_FULL, name: queue.stored.name } : null
+    for (const queue of [...this.#queues.from()]) {
+      const { stored, jobs } = queue
+      yield this.#isAlmostFull(queue) ? { condition: ALMOST_FULL, name: stored.name } : null
+      const usage = Math.max(
+        jobs.names.size / TEXTS_MAX,
+        jobs.groups.size / GROUPS_MAX,
+        jobs.count('running') / RUNNING_JOBS_MAX,
+      )
+      if (usage >= CAPACITY_WARNING_USAGE) yield { condition: NEAR_COUNT_LIMIT, name: stored.name }
+    }
   }
 
   #isAlmostFull(queue: Queue): boolean {
-    return this.#queues.usageOf(queue) >= ALMOST_FULL_USAGE
+    return this.#queues.usageOf(queue) >= CAPACITY_WARNING_USAGE
   }
 
   isFailing(queue: Queue, time: ScrapeTime): boolean {

@@ -5,7 +5,7 @@ import type { JobTimer, ReportStatus, TakeRequest } from '../job-commands.ts'
 import type { HandlerList } from './handler-lists.ts'
 
 /** The maximum number of waiting workers per worker queue. Each user gets a share. */
-const WAITERS_MAX = 1_000
+const WAITERS_MAX = 10_000
 
 /** A worker's request for work that has no reply yet. */
 export interface Waiter {
