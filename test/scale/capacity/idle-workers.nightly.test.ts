@@ -10,7 +10,7 @@ it.each([1, 100])(
   async (queueCount) => {
     const { call, url, scrape } = await startCapacityBroker()
     const queues = Array.from({ length: queueCount }, (_, index) => `queue-${index}`)
-    for (const queue of queues) await call('PUT', `/v1/queues/${queue}`, {})
+    for (const queue of queues) await call('PUT', `/v1/queues/${queue}`, { retry: { delay_ms: 100 } })
     const errors: unknown[] = []
     const runs = new Map<string, number>()
     let doneCount = 0

@@ -1,4 +1,5 @@
-import { beforeEach, expect, it } from 'vitest'
+import { beforeEach, expect, it, onTestFinished, vi } from 'vitest'
+import { WorkerProcesses } from './leases/worker-processes.ts'
 import { limitedMemory } from '../../../../test/support/fakes/service-memory-budget.ts'
 import {
   change,
@@ -172,4 +173,16 @@ it('combines the names beyond the limits under __other', () => {
     .filter(({ labels }) => labels['state'] === 'waiting')
   expect([waiting.length, sumBy(waiting, ({ value }) => value)]).toEqual([1_006, 1_800])
   expect(waiting.at(-1)).toMatchObject({ labels: { queue: 'f', name: '__other' }, value: 300 })
+})
+
+it('searches once for all idle workers that have no handler for the waiting jobs', () => {
+  startQueue()
+  const wait = (name: string) => fixture.submit(takeCommand({ names: [name], waitMs: 1_000 }))
+  for (let count = 0; count < 200; count++) wait('mail')
+  const last = wait('report')
+  const search = vi.spyOn(WorkerProcesses.prototype, 'isDraining')
+  onTestFinished(() => search.mockRestore())
+  enqueue({ name: 'unhandled' }, { name: 'report' })
+  expect(fixture.replies[last]).toMatchObject({ jobs: [{ name: 'report' }] })
+  expect(search.mock.calls.length).toBeLessThan(10)
 })

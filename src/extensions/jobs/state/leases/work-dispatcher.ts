@@ -13,7 +13,7 @@ import { LEASE_WATCH_MS, type QueueMaintenance } from '../queue-maintenance.ts'
 import type { QueueStore } from '../queue-store.ts'
 import { Allowance } from './allowance.ts'
 import { type ExpireCommand, expiryTimer, type Interruption } from './attempts.ts'
-import type { HandlerLists } from './handler-lists.ts'
+import type { HandlerList, HandlerLists } from './handler-lists.ts'
 import type { Lease, LeaseIndex } from './lease-index.ts'
 import type { Waiter, WaitingWorkers } from './waiting-workers.ts'
 import { selectLanes } from './worker-lanes.ts'
@@ -51,6 +51,8 @@ interface DispatcherParts {
 interface Searches {
   /** The users and lanes for which a limit allows no start. */
   readonly limited: Set<string>
+  /** The lists of handlers that match no waiting job. Thousands of idle workers can share one. */
+  readonly unneeded: Set<HandlerList | null>
   laneCount: number
 }
 
@@ -80,10 +82,11 @@ export class WorkDispatcher {
     yield* this.#maintenance.sweep(queue, context)
     let cost = 0
     let wokenCount = 0
-    const searches: Searches = { limited: new Set(), laneCount: 0 }
+    const searches: Searches = { limited: new Set(), unneeded: new Set(), laneCount: 0 }
     for (const waiter of this.#waiting.of(queue)) {
       if (cost >= STEP_COST_MAX || searches.laneCount >= OFFER_LANES_MAX)
         return yield { events: [], timers: cost > 0 ? this.#waiting.offerTimers(queue) : [] }
+      if (searches.unneeded.has(waiter.handlers)) continue
       const isWatcher = waiter.take.countMax === 0
       if (isWatcher && wokenCount > 0) {
         const state = this.#queues.get(queue)!
@@ -161,6 +164,7 @@ export class WorkDispatcher {
     const { owner, leaseMs, countMax } = take
     const lanes = selectLanes(queue, waiter, context)
     if (lanes.needsRecheck) yield* this.#maintenance.sweepWithin(queue, ISOLATION_RECHECK_MS, context)
+    if (lanes.isUnneeded) searches?.unneeded.add(waiter.handlers)
     const search = () => `${lanes.isolated} ${lanes.ordinary} ${user}`
     if (searches) searches.laneCount += queue.jobs.lanes.size
     if (searches?.limited.size && searches.limited.has(search())) return null

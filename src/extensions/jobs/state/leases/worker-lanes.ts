@@ -18,6 +18,8 @@ export interface WorkerLanes {
   readonly ordinary: number[]
   /** Whether the lanes can change without any change in this queue. */
   needsRecheck: boolean
+  /** Whether the worker has a handler for none of the waiting jobs. */
+  isUnneeded?: boolean
 }
 
 /**
@@ -47,6 +49,7 @@ export function selectLanes(
       waitedMs = Math.max(waitedMs, wallMs - sinceMs)
     }
   }
+  lanes.isUnneeded = lanes.ordinary.length + lanes.isolated.length === 0
   let isDraining = workers.processes.isDraining(key, stored.name, monotonicMs)
   const needsProcess = waitedMs < ACROSS_QUEUES_MS_MAX
   lanes.needsRecheck = isDraining
