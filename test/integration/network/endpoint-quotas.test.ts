@@ -97,12 +97,12 @@ test("one user's streams do not use up those of another", async () => {
 
 test("a user's streams leave its slots for locks and workers free, and warn in the cluster's health", async () => {
   const abort = new AbortController()
-  expect((await send('fay', `${RECORDS}/watch`, undefined, abort.signal)).status).toBe(200)
-  const headers = { authorization: basic('fay'), 'content-type': 'application/json' }
+  expect((await send('lee', `${RECORDS}/watch`, undefined, abort.signal)).status).toBe(200)
+  const headers = { authorization: basic('lee'), 'content-type': 'application/json' }
   const put = (path: string, body: string) => fetch(broker.httpUrl + path, { method: 'PUT', headers, body })
   await put('/v1/queues/mails', '{}')
   expect((await put('/v1/locks/free', '{"wait_ms":1000}')).status).toBe(200)
-  expect((await send('fay', '/v1/queues/mails/take', { wait_ms: 1 })).status).toBe(200)
+  expect((await send('lee', '/v1/queues/mails/take', { wait_ms: 1 })).status).toBe(200)
   expect((await runCli(broker.port, 'cluster health')).out).toMatch(
     /waiting topic requests of a user: 100% of the limit is in use.*Raise http\.max\.waiting\.requests\.per\.user\./s,
   )

@@ -21,11 +21,10 @@ it.each([1, 100])(
       if (runCount === 1 && failsIn(cycle, item)) throw new Error('expected failure')
       doneCount++
     }
-    const onError = (error: unknown) =>
-      void (String(error).includes('expected failure') || errors.push(error))
+    const options = { onError: (error: unknown) => void errors.push(error), onOutcome: () => {} }
     const clients = Array.from({ length: WORKER_COUNT }, () => new Millrace({ url }))
     const workers = clients.map((client, index) =>
-      client.jobs.worker(queues[index % queueCount]!, handle, { onError }),
+      client.jobs.worker(queues[index % queueCount]!, handle, options),
     )
     onTestFinished(async () => void (await Promise.all(workers.map((worker) => worker.stop()))), 120_000)
     const waitingCount = async () =>

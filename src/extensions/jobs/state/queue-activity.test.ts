@@ -1,5 +1,4 @@
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest'
-import { WorkerProcesses } from './leases/worker-processes.ts'
 import { limitedMemory } from '../../../../test/support/fakes/service-memory-budget.ts'
 import {
   change,
@@ -20,6 +19,7 @@ import {
 } from '../../../../test/support/fixtures/queue-fixture.ts'
 import { sumBy } from '../../../base/collections.ts'
 import { HANDLER_NAMES_MAX } from './leases/handler-lists.ts'
+import { WorkerProcesses } from './leases/worker-processes.ts'
 import { LISTED_WORKERS_MAX } from './queue-activity.ts'
 
 beforeEach(() => startQueue())
