@@ -13,18 +13,20 @@ const NOTES: Readonly<Record<keyof typeof GROUPS, string>> = {
 per call. \`KEYS\` exceeds the work limit above about 250,000 keys: use \`SCAN\`. If the pattern starts with a
 literal prefix that you can read, such as \`limits:*\`, the keyspace may hold about 2,500,000 other keys, unless
 [deny ACLs apply to you](../operations/permissions.md#redis-keys-and-channels). \`DBSIZE\`
-has the limit of \`KEYS *\`, unless you have \`alter\` on the cluster. With that permission, \`DBSIZE\` returns the
-total number of keys. \`FLUSHDB\` and \`FLUSHALL\` need \`alter\` on the cluster.`,
+has the limit of \`KEYS *\`, unless you can read every key or have \`alter\` on the cluster. It then returns the
+total number of keys. \`FLUSHALL\` needs \`alter\` on the cluster. Without that permission, \`FLUSHDB\`
+[deletes only your own keys](../guides/redis-clients.md#clear-a-django-cache).`,
   Expiry: 'An expiry time is capped at 2^53 - 1 ms after 1970, which is about 285,000 years.',
   Hashes: `\`HSCAN\`, \`SSCAN\` and \`ZSCAN\` return a collection of up to 128 elements and 64 KiB at once, and a larger one in pages
 of about \`COUNT\` elements. A cursor stays valid after a failover.`,
-  Lists: `\`BLPOP\` and \`BRPOP\` [wait for an element](../guides/redis-compatibility.md#wait-for-a-list-element). The other blocking
-commands, such as \`BLMOVE\`, are not supported.`,
+  Lists: 'To wait for an item, use a [blocking command](#blocking-commands).',
   Sets: `Members have no defined order, and their order can change in a failover. As in Redis, \`SMEMBERS\` returns a set of
 up to 512 integers in ascending order.`,
   'Sorted sets': `The \`INCR\` option of \`ZADD\` also needs \`read\`. A score of -0 is stored as 0. \`ZSCAN\` always uses
 exponent notation for scores of 1e17 and above. One request can
 read about 7,000 fractional scores. Read a larger set in pages with \`ZRANGE\`.`,
+  'Blocking commands': `These commands [wait for an element](../guides/redis-compatibility.md#wait-for-an-element), except in a
+transaction.`,
   HyperLogLog: `A sketch is a string of at most 12 KiB, with a standard error of 0.81%. Its format and hash function differ from
 those of Redis. Estimates can therefore differ, and you cannot copy a sketch from Redis with \`GET\` and \`SET\`.
 \`PFCOUNT\` never aborts a \`WATCH\`.`,

@@ -17,7 +17,7 @@ export const KEYSPACE_METRICS = [
     blocked: [
       'millrace_keyspace_blocked_clients',
       'gauge',
-      'Redis clients that wait in `BLPOP` or `BRPOP`, on all brokers.',
+      'Redis clients that wait in a blocking command, such as `BLPOP`, on all brokers.',
     ],
     subscriptions: [
       'millrace_keyspace_subscriptions',

@@ -19,8 +19,8 @@ interface ListenerStatus {
 }
 
 /**
- * Returns the Redis INFO command. If a source fails, a request for one of its sections by name gets the error.
- * A request for all sections omits the source's fields instead, because clients send it to check a new connection.
+ * Returns the Redis INFO command. If a source fails, its fields are omitted, because clients such as ioredis and arq
+ * send INFO when they start. Only a request that names a section with no other fields gets the error.
  */
 export function infoCommand(
   statusOf: () => ListenerStatus,
@@ -42,7 +42,7 @@ export function infoCommand(
         if (!source.sections.some((section) => wanted.includes(section))) continue
         const result = await source.read(client)
         if (!isErrorReply(result)) parts.push(result)
-        else if (!isAll) return result
+        else if (!isAll && wanted.some((section) => !(section in parts[0]!))) return result
       }
       return wanted.flatMap((section) => formatSection(section, parts)).join('\r\n')
     },

@@ -134,16 +134,21 @@ export class Session {
       : [`EVAL${suffix}`, source, ...randomScriptArguments(random)]
   }
 
+  /** Returns a blocking command without its timeout. */
+  #blockingCall(): string[] {
+    return expand(this.#random, this.#random.pick(BLOCKING_TEMPLATES)).slice(0, -1)
+  }
+
   /** Lets connections wait while random commands run, and then pushes an element for each that still waits. */
   async #block(waiters: readonly ConnectionPair[], client: ConnectionPair): Promise<void> {
     const random = this.#random
-    await client.run([expand(random, 'SELECT database'), expand(random, 'DEL list list list')])
-    await waiters[0]!.run([[...expand(random, 'BLPOP|BRPOP list+'), random.pick(['0.001', '-1', 'x'])]])
-    const waits: { database: string; key: string; replied: Promise<unknown> }[] = []
+    await client.run([expand(random, 'SELECT database'), expand(random, 'DEL list list list zset')])
+    await waiters[0]!.run([[...this.#blockingCall(), random.pick(['0.001', '-1', 'x'])]])
+    const waits: { database: string; args: string[]; replied: Promise<unknown> }[] = []
     for (const waiter of waiters) {
       const database = random.pick(['0', '0', ...DATABASES])
       await waiter.run([['SELECT', database]])
-      const args = [...expand(random, 'BLPOP|BRPOP list+'), random.pick(['0', '1e3'])]
+      const args = [...this.#blockingCall(), random.pick(['0', '1e3'])]
       const counts = await blockedCounts(client)
       let isDone = false
       const replied = waiter.run([args]).finally(() => {
@@ -154,20 +159,22 @@ export class Session {
       while (!isDone && (await blockedCounts(client)).some((count, index) => count === counts[index]))
         await sleep(1)
       if (!isDone) this.#comparison.count('blocked pops')
-      waits.push({ database, key: args[1]!, replied })
+      waits.push({ database, args, replied })
     }
     await client.run(
       Array.from({ length: random.below(40) }, () =>
         random.chance(0.2) ? [expand(random, 'LPUSH|RPUSH list name+')] : this.#operation(),
       ).flat(),
     )
-    for (const { database, key } of waits)
+    for (const { database, args } of waits) {
+      const key = args[1]!
       await client.run([
         ['SELECT', database],
         ['DEL', key],
-        ['RPUSH', key, 'a', 'b', 'c'],
-        ['LLEN', key],
+        /^bz/i.test(args[0]!) ? ['ZADD', key, '1', 'a', '2', 'b', '2', 'c'] : ['RPUSH', key, 'a', 'b', 'c'],
+        [/^bz/i.test(args[0]!) ? 'ZCARD' : 'LLEN', key],
       ])
+    }
     await Promise.all(waits.map(({ replied }) => replied))
   }
 

@@ -68,6 +68,21 @@ it('limits a script to the scope of an API key, until the key is revoked', async
       .toEqual(expect.stringContaining('NOAUTH'))
 })
 
+it("lets FLUSHDB delete only the caller's own keys, unless it has alter on the cluster", async () => {
+  const [admin, alice, bob] = [api.redis(), api.redis('alice'), api.redis('bob')]
+  for (const redis of [admin, alice, bob]) await redis.select(5)
+  await admin.mset('none', 1, 'read write', 1)
+  await alice.set('write', 1)
+  await bob.flushdb()
+  await expect(alice.flushdb()).rejects.toThrow(/^NOPERM FLUSHDB deleted nothing.*'alter' permission/)
+  expect(await admin.del('read write')).toBe(1)
+  expect(await admin.dbsize()).toBe(2)
+  await alice.flushdb()
+  expect(await admin.keys('*')).toEqual(['none'])
+  await admin.flushdb()
+  expect(await admin.dbsize()).toBe(0)
+})
+
 it('audits a denied command and FLUSHALL', async () => {
   await expect(api.redis('bob').get('audited')).rejects.toThrow('NOPERM')
   await api.redis().flushall()

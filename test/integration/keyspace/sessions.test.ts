@@ -267,9 +267,9 @@ describe('INFO', () => {
   it('omits totals that the user may not see, or that are unknown', async () => {
     const { client, open, port } = await start()
     await send(client, 'SET k 1')
-    const denied = await send(await open('bob'), 'INFO keyspace; INFO')
+    const denied = await send(await open('bob'), 'INFO keyspace; INFO; INFO memory')
     vi.spyOn(port, 'query').mockResolvedValue({ rejected: 'loading' })
-    const unknown = await send(client, 'INFO memory; INFO all')
+    const unknown = await send(client, 'INFO keyspace; INFO all; INFO memory')
     expect([denied[0], unknown[0]]).toEqual([
       expect.stringMatching(/^NOPERM/),
       expect.stringMatching(/^TRYAGAIN/),
@@ -278,6 +278,7 @@ describe('INFO', () => {
       expect(all).toContain('loading:0')
       expect(all).not.toMatch(/used_memory|Keyspace/)
     }
+    expect([denied[2], unknown[2]]).toEqual(Array(2).fill('# Memory\r\nmaxmemory_policy:noeviction\r\n'))
   })
 })
 

@@ -21,6 +21,7 @@ export class FakeKeyspaceCluster {
   log: KeyspaceEvent[] = []
   machine!: KeyspaceMachine
   wallStepMs = 0
+  featureLevel: number = RELEASE_LEVEL_MAX
   isUnused = true
   /** If true, the polls of blocked clients are lost. */
   holdsPolls = false
@@ -81,9 +82,9 @@ export class FakeKeyspaceCluster {
   }
 
   /** Returns a client. Its replies are RESP with spaces in place of line breaks. */
-  connect(principal = ANONYMOUS, router = this.#router) {
+  connect(principal = ANONYMOUS, router = this.#router, isResp3 = false) {
     const connection = router.connect()
-    connection.identify(principal, '127.0.0.1', false, 0)
+    connection.identify(principal, '127.0.0.1', isResp3, 0)
     const reply = async (submit: (respond: (encoded: string) => void) => void) =>
       (await new Promise(submit)).replaceAll('\r\n', ' ').trim()
     return {
@@ -141,7 +142,7 @@ export class FakeKeyspaceCluster {
     return {
       wallMs: environment.wallMs() + this.wallStepMs,
       monotonicMs: environment.monotonicMs(),
-      featureLevel: RELEASE_LEVEL_MAX,
+      featureLevel: this.featureLevel,
       uniqueId: () => environment.randomBytes(16).toString('base64url'),
       random: () => environment.random(),
       denialOf,

@@ -2,7 +2,7 @@ import type { Timer } from '../../../base/environment.ts'
 import { sleep, withTimeout } from '../../../base/timing.ts'
 import { type ByteString, encodeReply } from '../../../endpoint/resp-reply.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
-import { parseTimeoutMs } from '../commands/lists.ts'
+import { parsePop, parseTimeoutMs } from '../commands/blocking-pops.ts'
 import { type Args, type KeyspacePort, MACHINE_KEY, type Request } from '../state/keyspace-command.ts'
 import { BLOCKED, LEASE_POLL_MS } from './messages.ts'
 
@@ -10,8 +10,8 @@ import { BLOCKED, LEASE_POLL_MS } from './messages.ts'
 const POLL_TIMEOUT_MS = LEASE_POLL_MS + 2_000
 const RETRY_MS = 20
 const BLOCKED_REPLY = encodeReply(BLOCKED, false)
-/** The start of a reply with a key and an element. */
-const POPPED = /^\*2\r\n\$(\d+)\r\n/
+/** The start of a reply with a key and an element. A move has another reply, and is not undone. */
+const POPPED = /^\*[23]\r\n/
 
 type Submit = (request: Request, respond: (encoded: ByteString) => void) => void
 
@@ -39,7 +39,7 @@ interface Client extends Route {
 }
 
 /**
- * The clients of this broker that are in BLPOP or BRPOP. While there are any, one long poll renews the broker's
+ * The clients of this broker that are in a blocking command. While there are any, one long poll renews the broker's
  * lease and learns which of them have an element to claim.
  */
 export class BlockedClients {
@@ -153,9 +153,17 @@ export class BlockedClients {
 }
 
 /** Returns the command that undoes a pop, given its encoded reply. */
-function pushBack([name]: Args, reply: ByteString): Args {
-  const [header, keyLength] = POPPED.exec(reply)!
-  const keyEnd = header.length + Number(keyLength)
-  const element = reply.slice(reply.indexOf('\n', keyEnd + 2) + 1, -2)
-  return [name === 'blpop' ? 'lpush' : 'rpush', reply.slice(header.length, keyEnd), element]
+function pushBack(args: Args, reply: ByteString): Args {
+  const items: ByteString[] = []
+  for (let start = reply.indexOf('\n') + 1; start < reply.length; ) {
+    const next = reply.indexOf('\n', start) + 1
+    const line = reply.slice(start + 1, next - 2)
+    // In RESP3, a score is one line.
+    const isBulk = reply[start] === '$'
+    items.push(isBulk ? reply.slice(next, next + Number(line)) : line)
+    start = isBulk ? next + Number(line) + 2 : next
+  }
+  const [key, item, score] = items as [ByteString, ByteString, ByteString?]
+  if (score !== undefined) return ['zadd', key, 'nx', score, item]
+  return [parsePop(args).isLeft ? 'lpush' : 'rpush', key, item]
 }

@@ -129,6 +129,86 @@ describe('waiting', () => {
   })
 })
 
+describe('sorted sets and moves', () => {
+  it('serve each waiter from a key of its own type, after a failover', async () => {
+    const { cluster, client, block } = setUp()
+    const list = await block('blpop q 0')
+    const waiters = [await block('bzpopmin other q 0'), await block('bzpopmax q 0')]
+    cluster.checkpoint()
+    cluster.failOver()
+    await client.send('ZADD q 1.5 a 2 b inf c')
+    const replies = await cluster.until(Promise.all(waiters.map(({ reply }) => reply)))
+    expect(replies).toEqual(['*3 $1 q $1 a $3 1.5', '*3 $1 q $1 c $3 inf'])
+    await client.exec('DEL q', 'RPUSH q x')
+    expect(await cluster.until(list.reply)).toBe('*2 $1 q $1 x')
+  })
+
+  it('return an unclaimed member with its score, unless it was added again', async () => {
+    const { cluster, client, block } = setUp()
+    cluster.holdsPolls = true
+    const waiters = [await block('bzpopmin q 0'), await block('bzpopmin q 0')]
+    await client.send('ZADD q -inf a 2 b')
+    await client.send('ZADD q 7 b')
+    for (const { interrupt } of waiters.toReversed()) interrupt(true)
+    await Promise.all(waiters.map(({ reply }) => reply))
+    expect(await client.send('ZRANGE q 0 -1 WITHSCORES')).toBe('*4 $1 a $4 -inf $1 b $1 7')
+  })
+
+  it.each([false, true])('undo a pop in flight if the client disconnects (RESP3: %s)', async (isResp3) => {
+    const { cluster, client } = setUp()
+    await client.send('ZADD q 0.5', 'b\r\n,c')
+    const { reply, interrupt } = cluster.connect(undefined, undefined, isResp3).block('bzpopmax q 0')
+    interrupt(true)
+    expect(await reply).toBe('')
+    expect(await client.send('ZRANGE q 0 -1 WITHSCORES')).toBe('*2 $5 b ,c $3 0.5')
+  })
+
+  it('give one rotated element to every waiter, and keep it and its TTL meanwhile', async () => {
+    const { cluster, client, block } = setUp()
+    const waiters = [await block('brpoplpush q q 0'), await block('brpoplpush q q 0')]
+    const [, seen] = await Promise.all([
+      client.exec('RPUSH q a', 'EXPIRE q 100'),
+      client.exec('LRANGE q 0 -1', 'TTL q'),
+    ])
+    expect(seen).toBe('*2 *1 $1 a :100')
+    expect(await cluster.until(Promise.all(waiters.map(({ reply }) => reply)))).toEqual(['$1 a', '$1 a'])
+  })
+
+  it("leave a moved element in its destination if the waiter's broker is lost", async () => {
+    const { cluster, client, pass, blockOnLostBroker } = setUp()
+    blockOnLostBroker(1, 'blmove q active LEFT RIGHT 0')
+    await client.send('RPUSH q a b')
+    await pass(6_000)
+    expect(cluster.machine.waiters.count).toBe(0)
+    expect(await client.exec('LRANGE q 0 -1', 'LRANGE active 0 -1')).toBe('*2 *1 $1 b *1 $1 a')
+  })
+
+  it.each([
+    ['WRONGTYPE', 'SET active text'],
+    ['OOM', 'PING'],
+  ])('fail a move with %s, and keep its element', async (code, line) => {
+    const { cluster, client, block } = setUp(new FakeKeyspaceCluster(() => limitedMemory(20_000, 50)))
+    const { reply } = await block(
+      'blmove q active LEFT LEFT 0',
+      cluster.connect({ name: 'bob', scope: null }),
+    )
+    await cluster.connect({ name: 'bob', scope: null }).send('SET filler', 'x'.repeat(7_000))
+    await client.send(line)
+    await client.send('RPUSH q', 'x'.repeat(5_000))
+    expect(await cluster.until(reply)).toMatch(`-${code}`)
+    expect([await client.send('LLEN q'), cluster.machine.waiters.count]).toEqual([':1', 0])
+  })
+
+  it.each(['bzpopmin q 1', 'brpoplpush q q 1'])('wait in `%s` only from feature level 2', async (line) => {
+    const { cluster, block } = setUp()
+    cluster.featureLevel = 1
+    expect(await (await block(line)).reply).toMatch(/^-ERR .* cluster features --upgrade/)
+    expect(await cluster.until((await block('blpop q 1')).reply)).toBe('*-1')
+    cluster.featureLevel = 2
+    expect(await cluster.until((await block(line)).reply)).toBe('*-1')
+  })
+})
+
 describe('no element is lost or repeated', () => {
   it('if the client disconnects before its element is claimed', async () => {
     const { cluster, client, block } = setUp()

@@ -7,7 +7,7 @@ export interface WaiterId {
   readonly id: number
 }
 
-/** Runs BLPOP or BRPOP. If the waiter exists already, claims its element instead. */
+/** Runs a blocking command. If the waiter exists already, claims its element instead. */
 export interface WaitRequest extends WaiterId {
   readonly kind: 'wait'
   readonly args: ByteString[]
@@ -15,7 +15,7 @@ export interface WaitRequest extends WaiterId {
   readonly mayBlock: boolean
 }
 
-/** Ends a waiter, and returns its element to the list. */
+/** Ends a waiter, and returns its element to its key. */
 export interface CancelRequest extends WaiterId {
   readonly kind: 'cancel-wait'
 }

@@ -1,5 +1,6 @@
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { keyword } from './arguments.ts'
+import { BLOCKING_COMMANDS } from './blocking-pops.ts'
 import type { Command } from './command.ts'
 import { EXPIRY_COMMANDS } from './expiry.ts'
 import { HASH_COMMANDS } from './hashes.ts'
@@ -20,6 +21,7 @@ export const COMMAND_GROUPS = {
   Lists: LIST_COMMANDS,
   Sets: SET_COMMANDS,
   'Sorted sets': SORTED_SET_COMMANDS,
+  'Blocking commands': BLOCKING_COMMANDS,
   HyperLogLog: HYPERLOGLOG_COMMANDS,
   Server: SERVER_COMMANDS,
 }

@@ -5,6 +5,7 @@ import type { KeyStore } from '../store/key-store.ts'
 export interface CommandContext {
   /** The caller begins, commits and rolls back the store's transaction. */
   readonly store: KeyStore
+  readonly user: string
   /** The keyspace clock, which deadlines refer to. An integer that is constant during a request. */
   readonly nowMs: number
   /** The integer to add to a time of the keyspace clock to get a Unix time. */
@@ -24,6 +25,8 @@ export interface CommandContext {
   allows(...permission: Parameters<CommandContext['denial']>): boolean
   /** Returns true only if the caller may read every key that extends the prefix. */
   mayReadPrefix(prefix: ByteString): boolean
+  /** Returns true only if the ACLs allow the operation on all keys. */
+  allowsEveryKey(operation: 'read' | 'write'): boolean
   /** Charges work, in units of about 1 µs. Throws `LimitError` if the request exceeds its budget. */
   spend(work: number): void
   /** Returns a number in [0, 1). Only the leader runs commands, so the result need not be reproducible. */
@@ -57,7 +60,7 @@ export interface Command<Context = CommandContext> {
   readonly keys: readonly KeyRange[]
   /** Whether read-only scripts must reject the command. */
   readonly isWrite: boolean
-  /** Whether a direct call waits if `run` returns a null array. Scripts must reject such a command. */
+  /** Whether a direct call waits if `run` returns null or a null array. Scripts must reject such a command. */
   readonly isBlocking?: boolean | undefined
   /** Checks a permission that `keys` cannot express. */
   readonly checkOtherAccess?:

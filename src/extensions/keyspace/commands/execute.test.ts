@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { seededRandom } from '../../../../test/support/data/seeded-random.ts'
 import { elementHash } from '../../../base/sketch/element-hash.ts'
 import { HyperLogLog } from '../../../base/sketch/hyperloglog.ts'
-import { encodeReply, isErrorReply, type Reply } from '../../../endpoint/resp-reply.ts'
+import { encodeReply, isErrorReply, OK, type Reply } from '../../../endpoint/resp-reply.ts'
 import { LimitError } from '../limit-error.ts'
 import { REQUEST_WORK_MAX, SHORT_WORK_MAX } from '../state/request-runner.ts'
 import { KeyStore } from '../store/key-store.ts'
@@ -36,6 +36,8 @@ function createKeyspace() {
       denial: () => undefined,
       allows: () => true,
       mayReadPrefix: () => true,
+      allowsEveryKey: () => true,
+      user: 'user',
       spend() {},
       random,
       publish: () => 0,
@@ -43,7 +45,7 @@ function createKeyspace() {
       ...overrides,
     }
     store.takeEvent()
-    store.begin('user', context.nowMs, context)
+    store.begin(context.user, context.nowMs, context)
     const reply = execute(line.split(' '), context)
     store.commit()
     return reply
@@ -56,6 +58,7 @@ function deny(permissions: RegExp): Partial<CommandContext> {
   return {
     allows,
     mayReadPrefix: allows,
+    allowsEveryKey: () => false,
     denial: (...request) => (allows(...request) ? undefined : 'denied'),
   }
 }
@@ -118,6 +121,8 @@ describe('permissions', () => {
     'blpop mine k 0',
     'zadd k xx INCR 0 m',
     'zpopmin k',
+    'bzpopmin mine k 0',
+    'brpoplpush k mine 0',
     'rename k mine',
     'rpoplpush k mine',
     'pfmerge mine k',
@@ -153,6 +158,45 @@ describe('permissions', () => {
     run('mset mine 1 secret 2')
     const replies = ['scan 0', 'keys *', 'dbsize'].map((line) => run(line, deny(/secret|cluster/)))
     expect(replies).toEqual([['0', ['mine']], ['mine'], 1])
+  })
+})
+
+describe('FLUSHDB without alter on the cluster', () => {
+  const prefixed = deny(/cluster|key other/)
+  const unprefixed = { ...deny(/cluster/), allowsEveryKey: () => true }
+  const refusal = (advice: string) => ({
+    error: expect.stringMatching(`^NOPERM .* deleted nothing: .*${advice}`),
+  })
+
+  it('deletes the keys of its prefix, and leaves hidden keys and other databases', () => {
+    const { run } = createKeyspace()
+    for (const line of ['set mine 1', 'select 1', 'mset mine 1 mine:2 2']) run(line)
+    run('set other 1', { user: 'bob' })
+    expect(run('flushdb', prefixed)).toBe(OK)
+    expect(['keys *', 'select 0', 'keys *'].map((line) => run(line))).toEqual([['other'], OK, ['mine']])
+  })
+
+  it.each([
+    ['another user created', 'bob', unprefixed],
+    ['another user created within the prefix', 'bob', prefixed],
+    ['the user can only read', 'user', deny(/cluster|write key kept/)],
+  ])('deletes nothing while there is a key that %s', (_, user, access) => {
+    const { run } = createKeyspace()
+    run('set mine 1')
+    run('set kept 1', { user })
+    expect([run('flushdb', access), run('dbsize')]).toEqual([refusal('database of your own'), 2])
+    run('del kept')
+    expect([run('flushdb', access), run('dbsize')]).toEqual([OK, 0])
+  })
+
+  it('needs write on every key for a large database', () => {
+    const { store, run } = createKeyspace()
+    run('set mine 1')
+    vi.spyOn(store, 'databases', 'get').mockReturnValueOnce([{ keyCount: 50_001, expiringCount: 0 }])
+    expect(run('flushdb', prefixed)).toEqual(refusal('SCAN and DEL'))
+    const search = vi.spyOn(store, 'keysWithPrefix')
+    expect(['dbsize', 'flushdb', 'dbsize'].map((line) => run(line, unprefixed))).toEqual([1, OK, 0])
+    expect(search).not.toHaveBeenCalled()
   })
 })
 

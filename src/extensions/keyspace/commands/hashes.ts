@@ -9,6 +9,7 @@ import {
   command,
   READ,
   READ_WRITE,
+  type Usage,
   WRITE,
 } from './command.ts'
 import { formatSum, parseLongDouble } from './long-double.ts'
@@ -16,9 +17,23 @@ import { lookUp } from './lookup.ts'
 import { addIntegers } from './numbers.ts'
 import { scanCollection } from './scan.ts'
 
+/**
+ * RQ needs a stream only after a job has run, and then fails or repeats the job. Current releases do so whatever
+ * version INFO reports. Every way to enqueue a job or start a worker first saves a hash with one of these prefixes.
+ */
+const RQ_KEY = /^rq:(?:job|worker):/
+const RQ_ERROR = {
+  error:
+    'ERR RQ is not supported, because it records results in Redis streams: use Celery, Dramatiq, Huey or arq. If this is not RQ, use a key that does not start with rq:',
+}
+const WRITE_UNLESS_RQ: Usage = {
+  ...WRITE,
+  checkOtherAccess: (args) => (RQ_KEY.test(args[1]!) ? RQ_ERROR : undefined),
+}
+
 export const HASH_COMMANDS: readonly Command[] = [
-  command('HSET key field value [field value ...]', WRITE, setFields),
-  command('HMSET key field value [field value ...]', WRITE, (args, context) => {
+  command('HSET key field value [field value ...]', WRITE_UNLESS_RQ, setFields),
+  command('HMSET key field value [field value ...]', WRITE_UNLESS_RQ, (args, context) => {
     setFields(args, context)
     return OK
   }),

@@ -20,6 +20,11 @@ import { isSelected, parseCursor, parseScanOptions } from './scan.ts'
 
 /** The characters of a pattern before its first special one. A longer prefix would only cost more. */
 const LITERAL_PREFIX = /^[^*?[\\]{0,256}/
+/** The keys that FLUSHDB can check and delete one by one, within the work limit. */
+const FILTERED_FLUSH_KEYS_MAX = 50_000
+const SHARED_DATABASE =
+  'the database has keys that another user created, or that this user can only read. Select a database of your own, such as /2 at the end of the URL'
+const LARGE_DATABASE = `the database has more than ${FILTERED_FLUSH_KEYS_MAX} keys. Use SCAN and DEL, or a database of your own and a user who may write every key`
 const WRITE_ALL = usage({ access: 'write', last: -1 })
 const ALTER_CLUSTER: Usage = {
   keys: [],
@@ -39,7 +44,7 @@ export const KEY_COMMANDS: readonly Command[] = [
   command('SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]', NO_KEYS, scan),
   command('KEYS pattern', NO_KEYS, (args, context) => visibleKeys(args[1]!, context)),
   command('DBSIZE', NO_KEYS, countKeys),
-  command('FLUSHDB [SYNC|ASYNC]', ALTER_CLUSTER, flush),
+  command('FLUSHDB [SYNC|ASYNC]', { ...NO_KEYS, isWrite: true }, flushDatabase),
   command('FLUSHALL [SYNC|ASYNC]', ALTER_CLUSTER, flushAll),
 ]
 
@@ -101,26 +106,54 @@ function visibleKeys(pattern: ByteString, context: CommandContext): ByteString[]
     .filter((key) => isVisible(pattern, key, context))
 }
 
-/** The total is only for users who can change the ACLs, and so could read every key. */
+/** The total is only for users who can read every key, or can change the ACLs. */
 function countKeys(_: Arguments, context: CommandContext): Reply {
   const { databases, database } = context.store
-  return context.allows('alter', 'cluster', '')
+  return context.allowsEveryKey('read') || context.allows('alter', 'cluster', '')
     ? databases[database]!.keyCount
     : visibleKeys('*', context).length
 }
 
-function flush(args: Arguments, { store }: CommandContext): Reply {
+function checkFlushMode(args: Arguments): void {
   const mode = keyword(args[1] ?? 'sync')
   if (args.length > 2 || (mode !== 'sync' && mode !== 'async')) throw SYNTAX_ERROR
-  store.flush()
+}
+
+/**
+ * Without `alter` on the cluster, FLUSHDB deletes the keys that the caller has a permission on, but only if it has
+ * created them all and may write them. A cache that shares its database thus cannot wipe another user's state.
+ */
+function flushDatabase(args: Arguments, context: CommandContext): Reply {
+  const { store, user } = context
+  checkFlushMode(args)
+  const mayWriteAll = context.allowsEveryKey('write')
+  // `denial` has the use of the permission audited.
+  const isAdministrator = context.allows('alter', 'cluster', '') && !context.denial('alter', 'cluster', '')
+  if (isAdministrator || (mayWriteAll && store.isOnlyOwner(user))) {
+    store.flush()
+    return OK
+  }
+  if (mayWriteAll) return refuseFlush(SHARED_DATABASE, context)
+  if (store.databases[store.database]!.keyCount > FILTERED_FLUSH_KEYS_MAX)
+    return refuseFlush(LARGE_DATABASE, context)
+  const ownKeys: ByteString[] = []
+  for (const key of store.keysWithPrefix(''))
+    if (context.allows('write', 'key', key)) {
+      if (store.ownerOf(key) !== user) return refuseFlush(SHARED_DATABASE, context)
+      ownKeys.push(key)
+    } else if (context.allows('read', 'key', key)) return refuseFlush(SHARED_DATABASE, context)
+  for (const key of ownKeys) store.delete(key)
   return OK
+}
+
+function refuseFlush(advice: string, context: CommandContext): Reply {
+  return { error: `NOPERM FLUSHDB deleted nothing: ${advice}; ${context.denial('alter', 'cluster', '')}` }
 }
 
 function flushAll(args: Arguments, context: CommandContext): Reply {
   const { store } = context
   const selected = store.database
-  // The first call validates the arguments.
-  flush(args, context)
+  checkFlushMode(args)
   context.spend(1)
   for (let database = 0; database < DATABASE_COUNT; database++) {
     store.select(database)

@@ -1,4 +1,5 @@
 import { type ByteString, NULL_ARRAY, OK, type Reply } from '../../../endpoint/resp-reply.ts'
+import type { KeyStore } from '../store/key-store.ts'
 import type { Sequence } from '../store/sequence.ts'
 import { arityError, indexRange, keyword, NO_SUCH_KEY, SYNTAX_ERROR, toCount, toNumber } from './arguments.ts'
 import {
@@ -10,15 +11,12 @@ import {
   MOVE,
   READ,
   READ_WRITE,
-  usage,
   WRITE,
 } from './command.ts'
 import { lookUp } from './lookup.ts'
-import { parseDouble } from './numbers.ts'
 
 type Side = 'left' | 'right'
 
-const BLOCKING_POP = { ...usage({ access: 'read-write', last: -2 }), isBlocking: true }
 const SPLICE_GAP_MAX = 8
 const ZERO_RANK = new CommandError(
   "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list",
@@ -31,8 +29,6 @@ export const LIST_COMMANDS: readonly Command[] = [
   command('RPUSHX key item [item ...]', WRITE, push('right', 'skip')),
   command('LPOP key [count]', READ_WRITE, pop('left')),
   command('RPOP key [count]', READ_WRITE, pop('right')),
-  command('BLPOP key [key ...] timeout', BLOCKING_POP, popFirst('left')),
-  command('BRPOP key [key ...] timeout', BLOCKING_POP, popFirst('right')),
   command('LLEN key', READ, (args, context) => itemsOf(args, context).length),
   command('LINDEX key index', READ, getItem),
   command('LRANGE key first last', READ, getRange),
@@ -41,10 +37,12 @@ export const LIST_COMMANDS: readonly Command[] = [
   command('LINSERT key BEFORE|AFTER pivot item', WRITE, insert),
   command('LREM key count item', WRITE, remove),
   command('LTRIM key first last', WRITE, trim),
-  command('LMOVE source destination LEFT|RIGHT LEFT|RIGHT', MOVE, (args, context) =>
-    move(args, context, toSide(args[3]!), toSide(args[4]!)),
+  command('LMOVE source destination LEFT|RIGHT LEFT|RIGHT', MOVE, (args, { store }) =>
+    move(store, args[1]!, args[2]!, toSide(args[3]!), toSide(args[4]!)),
   ),
-  command('RPOPLPUSH source destination', MOVE, (args, context) => move(args, context, 'right', 'left')),
+  command('RPOPLPUSH source destination', MOVE, (args, { store }) =>
+    move(store, args[1]!, args[2]!, 'right', 'left'),
+  ),
 ]
 
 /** The result is valid until the next write. It is empty only if the key is missing. */
@@ -74,28 +72,6 @@ function pop(side: Side): Command['run'] {
     const items = context.store.splice(args[1]!, side === 'left' ? 0 : length - count, count)
     if (args.length === 2) return items[0]!
     return side === 'left' ? items : items.toReversed()
-  }
-}
-
-/** Converts a timeout in seconds, where 0 means none. The result is negative if the timeout is out of range. */
-export function parseTimeoutMs(text: ByteString): number | undefined {
-  const seconds = parseDouble(text, 'round')
-  if (seconds === undefined) return undefined
-  return seconds * 1_000 < 2 ** 63 ? Math.ceil(seconds * 1_000) : -1
-}
-
-/** Pops from the first list that exists. The waiting is in `../blocking/`. */
-function popFirst(side: Side): Command['run'] {
-  return (args, context) => {
-    const timeoutMs = parseTimeoutMs(args.at(-1)!)
-    if (timeoutMs === undefined) throw new CommandError('ERR timeout is not a float or out of range')
-    if (timeoutMs < 0) throw new CommandError('ERR timeout is negative')
-    for (const key of args.slice(1, -1)) {
-      const list = lookUp(context, key, 'list')
-      if (list !== undefined)
-        return [key, context.store.splice(key, side === 'left' ? 0 : list.size - 1, 1)[0]!]
-    }
-    return NULL_ARRAY
   }
 }
 
@@ -205,20 +181,21 @@ function remove(args: Arguments, context: CommandContext): Reply {
   return removed.length
 }
 
-function toSide(text: ByteString): Side {
+export function toSide(text: ByteString): Side {
   const side = keyword(text)
   if (side !== 'left' && side !== 'right') throw SYNTAX_ERROR
   return side
 }
 
-function move(args: Arguments, context: CommandContext, from: Side, to: Side): Reply {
-  const items = itemsOf(args, context)
-  if (items.length === 0) return null
+/** Moves an item between two lists, and returns it. Returns null if `source` is missing. */
+export function move(store: KeyStore, source: ByteString, destination: ByteString, from: Side, to: Side) {
+  const items = lookUp({ store }, source, 'list')?.items
+  if (items === undefined) return null
   const index = from === 'left' ? 0 : items.length - 1
   const item = items.at(index)!
-  const destinationSize = lookUp(context, args[2]!, 'list')?.size ?? 0
+  const destinationSize = lookUp({ store }, destination, 'list')?.size ?? 0
   // Pushing first keeps the deadline when a list with one item is rotated.
-  context.store.splice(args[2]!, to === 'left' ? 0 : destinationSize, 0, [item])
-  context.store.splice(args[1]!, args[1] === args[2] && to === 'left' ? index + 1 : index, 1)
+  store.splice(destination, to === 'left' ? 0 : destinationSize, 0, [item])
+  store.splice(source, source === destination && to === 'left' ? index + 1 : index, 1)
   return item
 }

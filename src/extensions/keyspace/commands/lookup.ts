@@ -20,7 +20,7 @@ export function typeOf(value: Value | undefined): keyof ValuesByType | 'none' {
 
 /** Returns the value of a key, or undefined if it is missing. Throws `CommandError` if it has another type. */
 export function lookUp<Type extends keyof ValuesByType>(
-  context: CommandContext,
+  context: Pick<CommandContext, 'store'>,
   key: ByteString,
   type: Type,
 ): ValuesByType[Type] | undefined {

@@ -39,7 +39,7 @@ const NAME_BYTES_PER_WORK = 128
 const SCOPE_RULES_PER_WORK = 32
 const AUDIT_WORK = 20
 
-type Access = Pick<ServiceContext, 'denialOf' | 'clientAccess' | 'random'>
+type Access = Pick<ServiceContext, 'denialOf' | 'clientAccess' | 'random' | 'featureLevel'>
 
 /** The parts of a state machine that requests use. */
 export interface KeyspaceState {
@@ -176,6 +176,12 @@ export class RequestRunner implements ScriptContext {
     return !this.#hasExclusions && this.allows('read', 'key', `${prefix}\0`)
   }
 
+  allowsEveryKey(operation: 'read' | 'write'): boolean {
+    // Only a wildcard matches the empty name.
+    const hasExclusions = this.#access.clientAccess?.hasExclusions(this.#caller, operation, 'key')
+    return !hasExclusions && this.allows(operation, 'key', '')
+  }
+
   denial(operation: Operation, type: ResourceType, name: ByteString): string | undefined {
     if (this.allows(operation, type, name)) {
       if (type === 'cluster') this.#hasAlteredCluster = true
@@ -242,8 +248,9 @@ export class RequestRunner implements ScriptContext {
     }
     this.#hasAlteredCluster = false
     const reply = execute<ScriptContext>(args, this, this.#command)
-    // The client's session audits a direct FLUSHALL, but cannot see one in a script.
-    if (this.#hasAlteredCluster && findScriptCommand(name)) this.#audit('alter', 'cluster', '', true)
+    // The client's session audits a direct FLUSHALL, but cannot see one in a script, or what FLUSHDB needs.
+    if (this.#hasAlteredCluster && this.#command!.name !== 'flushall')
+      this.#audit('alter', 'cluster', '', true)
     return reply
   }
 
@@ -268,10 +275,12 @@ export class RequestRunner implements ScriptContext {
     const { waiters } = this.#state
     const { args } = request
     // The client may have lost a permission while it waited.
-    if (waiters.has(request))
-      return checkAccess(findCommand(args[0]!)!, args, this) ?? waiters.claim(request, this)
-    const reply = this.#execute(args)
-    return reply === NULL_ARRAY && request.mayBlock ? waiters.add(request, this.user, this) : reply
+    const claimed = waiters.has(request)
+      ? (checkAccess(findCommand(args[0]!)!, args, this) ?? waiters.claim(request, this))
+      : undefined
+    const reply = claimed ?? this.#execute(args)
+    if (reply !== NULL_ARRAY && reply !== null) return reply
+    return request.mayBlock ? waiters.add(request, this.user, this, this.#access.featureLevel) : NULL_ARRAY
   }
 
   #exec(commands: readonly Args[]): Reply {

@@ -44,6 +44,11 @@ export class EntryTable {
     this.#index = new HashIndex(keyHash('\u0100', secret))
   }
 
+  isOnlyOwner(user: string): boolean {
+    for (const [owner, bytes] of this.#bytesByOwner) if (bytes > 0 && owner !== user) return false
+    return true
+  }
+
   /** Returns the hash of the key that is a part of `text`. */
   hashOf(text: ByteString, start: number, length: number): number {
     return keyHash(text, this.secret, start, length) >>> 2

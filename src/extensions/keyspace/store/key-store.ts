@@ -223,6 +223,16 @@ export class KeyStore {
     return this.#find(key)?.deadlineMs
   }
 
+  /** Returns the user who is charged for a key, which is usually its creator. */
+  ownerOf(key: ByteString): string | undefined {
+    return this.#find(key)?.owner
+  }
+
+  /** Returns whether `user` is charged for all keys of the selected database. */
+  isOnlyOwner(user: string): boolean {
+    return this.#table.isOnlyOwner(user)
+  }
+
   /**
    * Returns about `count` keys, capped at about 1,000. An iteration starts and ends with cursor 0. It returns
    * each key that exists throughout exactly once, even across a failover.
