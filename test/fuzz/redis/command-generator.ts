@@ -171,7 +171,12 @@ export const TEMPLATES = [
 ]
 
 /** Blocking commands. A session sends them only where they cannot wait, or on connections that may wait. */
-export const BLOCKING_TEMPLATES = ['BLPOP|BRPOP list+ float', 'BZPOPMIN|BZPOPMAX zset+ float', 'BRPOPLPUSH list list float', 'BLMOVE list list LEFT|RIGHT LEFT|RIGHT float']
+export const BLOCKING_TEMPLATES = [
+  'BLPOP|BRPOP list+ float',
+  'BZPOPMIN|BZPOPMAX zset+ float',
+  'BRPOPLPUSH list list float',
+  'BLMOVE list list LEFT|RIGHT LEFT|RIGHT float',
+]
 
 /**
  * Expands a template. Each word is a list of alternatives (`|`), each of which is a sequence (`,`) of

@@ -69,7 +69,9 @@ it('limits a script to the scope of an API key, until the key is revoked', async
 })
 
 it("lets FLUSHDB delete only the caller's own keys, unless it has alter on the cluster", async () => {
-  const [admin, alice, bob] = [api.redis(), api.redis('alice'), api.redis('bob')]
+  const admin = api.redis()
+  const alice = api.redis('alice')
+  const bob = api.redis('bob')
   for (const redis of [admin, alice, bob]) await redis.select(5)
   await admin.mset('none', 1, 'read write', 1)
   await alice.set('write', 1)

@@ -6,7 +6,7 @@ import { move, toSide } from './lists.ts'
 import { lookUp } from './lookup.ts'
 import { formatDouble, parseDouble } from './numbers.ts'
 
-/** What a blocking command takes from the first of its keys that exists. Waiters store these fields. */
+/** A call of a blocking command, which pops from the first of its keys that exists. Waiters store these fields. */
 export interface Pop {
   readonly keys: readonly ByteString[]
   /** The left end of a sorted set has the lowest score. */
@@ -69,6 +69,7 @@ export function takeElement(store: KeyStore, key: ByteString, { isLeft, type, de
   return element
 }
 
+/** Returns the reply to a call that has taken an element of `key`. */
 export function replyOf(pop: Pop, key: ByteString, [item, score]: Element): Reply {
   if (pop.destination !== undefined) return item!
   return score === undefined ? [key, item!] : [key, item!, { double: score }]

@@ -181,6 +181,7 @@ function remove(args: Arguments, context: CommandContext): Reply {
   return removed.length
 }
 
+/** Parses LEFT or RIGHT. */
 export function toSide(text: ByteString): Side {
   const side = keyword(text)
   if (side !== 'left' && side !== 'right') throw SYNTAX_ERROR
