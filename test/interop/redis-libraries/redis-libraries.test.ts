@@ -7,9 +7,10 @@ import { runJson } from '../../support/runtime/child-process.ts'
 import { type Clients, Deployment, REDIS_PORT } from './deployments.ts'
 import { LIMITERS, type Limiter, type Rule } from './limiters.ts'
 import { type Lease, LOCKS, type LockLibrary } from './locks.ts'
+import { PYTHON_PACKAGES } from './python-packages.ts'
 
 const python = findPythonWith('pip', 'python3-pip')
-const PYTHON_PACKAGES = ['limits==5.8.0', 'redis==7.4.1']
+const PACKAGES = PYTHON_PACKAGES.limits
 const HOUR_MS = 3_600_000
 const SHORT_TTL_MS = 1_000
 /** Servers and libraries round their clocks to milliseconds. */
@@ -114,7 +115,7 @@ describe.each([
 
   it.skipIf(python.missing).concurrent(`runs limits and redis-py, with ${python.title}`, async ({ skip }) => {
     const command = python.command ?? 'python3'
-    const modules = await fetchFromPypi(PYTHON_PACKAGES.join('-'), PYTHON_PACKAGES, command).catch(
+    const modules = await fetchFromPypi(PACKAGES.join('-'), PACKAGES, command).catch(
       (error: unknown) => {
         if (error instanceof DownloadError) skip(error.message)
         throw error

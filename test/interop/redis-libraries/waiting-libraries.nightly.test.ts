@@ -3,9 +3,10 @@ import { fetchFromPypi } from '../../support/clients/client-generator.ts'
 import { clientProgram, findPythonWith } from '../../support/clients/external-clients.ts'
 import { runJson } from '../../support/runtime/child-process.ts'
 import { Deployment } from './deployments.ts'
+import { PYTHON_PACKAGES } from './python-packages.ts'
 
 const python = findPythonWith('pip', 'python3-pip')
-const PACKAGES = ['Django==5.2.20', 'django-redis==7.0.0', 'python-redis-lock==4.0.1', 'redis==8.2.1']
+const PACKAGES = PYTHON_PACKAGES.waiting
 
 it.skipIf(python.missing).each([1, 3])(
   'runs python-redis-lock, and django-redis on database 1, on %i brokers',
