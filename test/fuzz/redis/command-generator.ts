@@ -96,6 +96,7 @@ export const EXACT_TEMPLATES = [
   'MSET|MSETNX string,value+',
   'MGET|EXISTS|TOUCH key+',
   'GETRANGE string|counter index index',
+  'SETRANGE string rank value',
   'INCR|DECR counter',
   'INCRBY|DECRBY counter integer',
   'INCRBYFLOAT decimal float',

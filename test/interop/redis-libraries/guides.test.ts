@@ -16,7 +16,16 @@ const read = (path: string) => readFileSync(join(packageRoot, path), 'utf8')
 /** Returns the cells of the table that follows a heading. */
 function tableOf(page: string, heading: string): string[][] {
   const [table] = /(?:^\|.*\n)+/m.exec(read(`docs/guides/${page}.md`).split(`\n## ${heading}\n`)[1]!)!
-  return table.trim().split('\n').slice(2).map((row) => row.split('|').slice(1, -1).map((cell) => cell.trim()))
+  return table
+    .trim()
+    .split('\n')
+    .slice(2)
+    .map((row) =>
+      row
+        .split('|')
+        .slice(1, -1)
+        .map((cell) => cell.trim()),
+    )
 }
 
 it('lists the libraries and versions that the tests run', () => {
@@ -31,22 +40,36 @@ it('lists the libraries and versions that the tests run', () => {
     .map(([name, version]) => (version.startsWith('npm:') ? version.slice(4).split('@') : [name, version]))
     .filter(([name]) => names.includes(name))
     .map(([name, version]) => `Node.js ${name} ${version}`)
-  const python = Object.values(PYTHON_PACKAGES).flat().map((pin) => `Python ${pin.replace('==', ' ')}`)
+  const python = Object.values(PYTHON_PACKAGES)
+    .flat()
+    .map((pin) => `Python ${pin.replace('==', ' ')}`)
   const tested = [...node, ...python].map((library) => library.replace(/(\d+\.\d+)\S*$/, '$1'))
   expect(new Set(listed)).toEqual(new Set(tested))
 })
 
-it.skipIf(findRedisServer().missing)('lists exactly the commands of Redis 7.0 that are missing', async ({ skip }) => {
-  const server = await startRedisServer()
-  onTestFinished(() => server.kill())
-  const redis = new Redis(server.url)
-  onTestFinished(() => redis.disconnect())
-  skip(!(await redis.info('server')).includes('redis_version:7.0.'), 'the installed redis-server is not 7.0')
-  const api = await AdminApi.start({ services: [keyspaceService], settings: { 'resp.listener': '127.0.0.1:0' } })
-  onTestFinished(() => api.stop())
-  const namesOf = async (client: Redis) => ((await client.call('COMMAND', 'LIST')) as string[]).map((name) => name.toUpperCase())
-  const supported = await namesOf(api.redis())
-  const missing = (await namesOf(redis)).filter((name) => !name.includes('|') && !supported.includes(name))
-  const listed = tableOf('redis-compatibility', 'What is left out').flatMap(([, names]) => names!.match(/[A-Z_-]+/g)!)
-  expect(listed.sort()).toEqual(missing.sort())
-})
+it.skipIf(findRedisServer().missing)(
+  'lists exactly the commands of Redis 7.0 that are missing',
+  async ({ skip }) => {
+    const server = await startRedisServer()
+    onTestFinished(() => server.kill())
+    const redis = new Redis(server.url)
+    onTestFinished(() => redis.disconnect())
+    skip(
+      !(await redis.info('server')).includes('redis_version:7.0.'),
+      'the installed redis-server is not 7.0',
+    )
+    const api = await AdminApi.start({
+      services: [keyspaceService],
+      settings: { 'resp.listener': '127.0.0.1:0' },
+    })
+    onTestFinished(() => api.stop())
+    const namesOf = async (client: Redis) =>
+      ((await client.call('COMMAND', 'LIST')) as string[]).map((name) => name.toUpperCase())
+    const supported = await namesOf(api.redis())
+    const missing = (await namesOf(redis)).filter((name) => !name.includes('|') && !supported.includes(name))
+    const listed = tableOf('redis-compatibility', 'What is left out').flatMap(
+      ([, names]) => names!.match(/[A-Z_-]+/g)!,
+    )
+    expect(listed.sort()).toEqual(missing.sort())
+  },
+)

@@ -13,7 +13,8 @@ const CHAT = [[0, 1, 2], [0, 1, 2], [9]]
 const IN_ORDER = { turns: [1, 2, 3], attempts: 2, resultsLeft: 0 }
 const BY_PRIORITY = { ...IN_ORDER, turns: [2, 1, 3] }
 const CLEARED = { before: [2, { name: 'ann' }], after: {} }
-const REFUSED = { enqueue: true, schedule: true, work: true }
+const NO_RQ = expect.stringContaining('RQ is not supported')
+const REFUSED = { enqueue: NO_RQ, schedule: NO_RQ, work: NO_RQ }
 
 /** The programs in `../clients/redis-apps/`, with the prefix of their keys and their results. */
 const APPLICATIONS = [
@@ -27,7 +28,13 @@ const APPLICATIONS = [
     name: 'huey',
     packages: 'applications',
     prefix: 'huey.',
-    results: { plain: IN_ORDER, expiring: IN_ORDER, priority: BY_PRIORITY, priority_expiring: BY_PRIORITY, acknowledged: BY_PRIORITY },
+    results: {
+      plain: IN_ORDER,
+      expiring: IN_ORDER,
+      priority: BY_PRIORITY,
+      priority_expiring: BY_PRIORITY,
+      acknowledged: BY_PRIORITY,
+    },
   },
   {
     name: 'dramatiq',
@@ -42,15 +49,31 @@ const APPLICATIONS = [
       limits: { concurrent: 4, bucket: 4, window: 4, barrier: [true, true, true] },
     },
   },
-  { name: 'arq', packages: 'redis5', prefix: 'arq:', results: { results: [3, 2], duplicate: null, aborted: true, cron: 'tick' } },
+  {
+    name: 'arq',
+    packages: 'redis5',
+    prefix: 'arq:',
+    results: { results: [3, 2], duplicate: null, aborted: true, cron: 'tick' },
+  },
   {
     name: 'django-cache',
     packages: 'applications',
     prefix: 'shop:',
     results: { 'built-in': CLEARED, 'django-redis': CLEARED, otherDatabase: 'kept' },
   },
-  { name: 'rq', packages: 'applications', prefix: 'rq:', results: { refused: { ...REFUSED, unique: true }, jobs: 0 } },
-  { name: 'rq', packages: 'redis5', prefix: 'rq:', results: { refused: REFUSED, jobs: 0 } },
+  {
+    name: 'rq',
+    packages: 'applications',
+    prefix: 'rq:',
+    results: { errors: { ...REFUSED, unique: NO_RQ }, jobs: 0 },
+  },
+  // This worker fails even earlier, at CLIENT LIST.
+  {
+    name: 'rq',
+    packages: 'redis5',
+    prefix: 'rq:',
+    results: { errors: { ...REFUSED, work: expect.stringContaining("unknown subcommand 'LIST'") }, jobs: 0 },
+  },
 ] as const
 
 const command = python.command ?? 'python3'
@@ -76,7 +99,9 @@ describe.skipIf(python.missing).each([
   /** Creates a user and an API key, as `apikey create --preset` does. Returns three URLs. */
   async function createUrls(user: string, prefix: string): Promise<string[]> {
     // These brokers have no other service, and so no other resource types of services.
-    const rules = presetAcls('application', user, prefix).filter(({ type }) => ['key', 'channel', 'cluster'].includes(type))
+    const rules = presetAcls('application', user, prefix).filter(({ type }) =>
+      ['key', 'channel', 'cluster'].includes(type),
+    )
     await api.call('POST', '/v1/access/rules', { rules })
     await api.call('POST', '/v1/users', { name: user, password: 'the API key replaces it' })
     const { body } = await api.call<{ key: string }>('POST', '/v1/api-keys', { owner: user })
@@ -84,7 +109,10 @@ describe.skipIf(python.missing).each([
       const headers = { authorization: `Bearer ${body.key}` }
       await vi.waitUntil(async () => (await fetch(`${broker.httpUrl}/v1/me`, { headers })).ok, 30_000)
     }
-    return [0, 1, 2].map((index) => `redis://:${body.key}@127.0.0.1:${api.brokers[index % brokerCount]!.broker.resp!.port}`)
+    return [0, 1, 2].map(
+      (index) =>
+        `redis://:${body.key}@127.0.0.1:${api.brokers[index % brokerCount]!.broker.resp!.port}?socket_timeout=60`,
+    )
   }
 
   it.concurrent.for(APPLICATIONS)(

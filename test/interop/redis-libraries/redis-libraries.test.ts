@@ -115,12 +115,10 @@ describe.each([
 
   it.skipIf(python.missing).concurrent(`runs limits and redis-py, with ${python.title}`, async ({ skip }) => {
     const command = python.command ?? 'python3'
-    const modules = await fetchFromPypi(PACKAGES.join('-'), PACKAGES, command).catch(
-      (error: unknown) => {
-        if (error instanceof DownloadError) skip(error.message)
-        throw error
-      },
-    )
+    const modules = await fetchFromPypi(PACKAGES.join('-'), PACKAGES, command).catch((error: unknown) => {
+      if (error instanceof DownloadError) skip(error.message)
+      throw error
+    })
     const args = [clientProgram('redis-libraries.py'), ...instances.map(({ url }) => url)]
     const environment = { PYTHONPATH: modules, PYTHONDONTWRITEBYTECODE: '1' }
     const [results] = await runJson(command, args, { environment })

@@ -92,9 +92,9 @@ export class Waiters {
   }
 
   /** Adds a waiter for keys of the selected database, in the caller's transaction. Throws `LimitError`. */
-  add({ sender, id, args }: WaitRequest, user: string, meter: WorkMeter, featureLevel: number): Reply {
+  add({ sender, id, args }: WaitRequest, user: string, meter: WorkMeter): Reply {
     const pop = parsePop(args)
-    if ((pop.type ?? pop.destination) !== undefined && featureLevel < ALL_POPS_LEVEL)
+    if ((pop.type ?? pop.destination) !== undefined && this.#store.featureLevel < ALL_POPS_LEVEL)
       return {
         error: `ERR ${args[0]!.toUpperCase()} can wait only after the upgrade is finalized: run 'millrace cluster features --upgrade'`,
       }

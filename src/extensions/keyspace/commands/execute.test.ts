@@ -230,6 +230,7 @@ describe('the work limit', () => {
   it.each([
     ['a large reply', `set k ${'v'.repeat(1_000_000)}`, `mget${' k'.repeat(100)}`],
     ['a quadratic pattern', `set ${'a'.repeat(4000)} v`, `keys *${'a'.repeat(2000)}b`],
+    ['a huge offset', 'set k v', 'setrange k 9223372036854775807 v'],
     ['a huge negative count', 'sadd k m', 'srandmember k -9223372036854775807'],
     ['many copies of a long member', `sadd k ${'m'.repeat(1_000_000)}`, 'srandmember k -100'],
     ['a union of many sets', `sadd k ${numbers(5000)}`, `sunion${' k'.repeat(100)}`],

@@ -1,5 +1,6 @@
 import { type ByteString, OK, type Reply } from '../../../endpoint/resp-reply.ts'
 import { NO_DEADLINE } from '../store/key-store.ts'
+import { checkLimit } from '../store/limits.ts'
 import { arityError, keyword, NOT_A_FLOAT, OVERFLOW, SYNTAX_ERROR, toInteger } from './arguments.ts'
 import {
   type Arguments,
@@ -60,6 +61,7 @@ export const STRING_COMMANDS: readonly Command[] = [
   command('APPEND key value', WRITE, append),
   command('STRLEN key', READ, (args, context) => get(args, context)?.length ?? 0),
   command('GETRANGE key first last', READ, getRange),
+  command('SETRANGE key offset value', WRITE, setRange),
   command('INCR key', READ_WRITE, (args, context) => increment(args, context, 1)),
   command('DECR key', READ_WRITE, (args, context) => increment(args, context, -1)),
   command('INCRBY key amount', READ_WRITE, (args, context) => increment(args, context, toInteger(args[2]!))),
@@ -175,6 +177,23 @@ function append(args: Arguments, context: CommandContext): Reply {
   const length = get(args, context)?.length ?? 0
   context.store.spliceString(args[1]!, length, 0, args[2]!)
   return length + args[2]!.length
+}
+
+function setRange(args: Arguments, context: CommandContext): Reply {
+  const offset = Number(toInteger(args[2]!))
+  if (offset < 0) throw new CommandError('ERR offset is out of range')
+  const length = get(args, context)?.length ?? 0
+  if (args[3] === '') return length
+  const end = offset + args[3]!.length
+  checkLimit('the string', end, 'bytes', context.store.valueBytesMax)
+  const start = Math.min(offset, length)
+  context.store.spliceString(
+    args[1]!,
+    start,
+    Math.min(end, length) - start,
+    args[3]!.padStart(end - start, '\0'),
+  )
+  return Math.max(end, length)
 }
 
 function increment(args: Arguments, context: CommandContext, amount: Integer): Reply {

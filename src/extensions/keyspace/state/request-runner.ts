@@ -39,7 +39,7 @@ const NAME_BYTES_PER_WORK = 128
 const SCOPE_RULES_PER_WORK = 32
 const AUDIT_WORK = 20
 
-type Access = Pick<ServiceContext, 'denialOf' | 'clientAccess' | 'random' | 'featureLevel'>
+type Access = Pick<ServiceContext, 'denialOf' | 'clientAccess' | 'random'>
 
 /** The parts of a state machine that requests use. */
 export interface KeyspaceState {
@@ -280,7 +280,7 @@ export class RequestRunner implements ScriptContext {
       : undefined
     const reply = claimed ?? this.#execute(args)
     if (reply !== NULL_ARRAY && reply !== null) return reply
-    return request.mayBlock ? waiters.add(request, this.user, this, this.#access.featureLevel) : NULL_ARRAY
+    return request.mayBlock ? waiters.add(request, this.user, this) : NULL_ARRAY
   }
 
   #exec(commands: readonly Args[]): Reply {

@@ -15,7 +15,7 @@ export const KEY_COMMANDS = {
     EXPIRE $ 9, PEXPIRE $ 9, EXPIREAT $ 9, PEXPIREAT $ 9, PERSIST $, PFADD $ e,
     HSET $ f 1, HMSET $ f 1, HSETNX $ f 1, HDEL $ f, LPUSH $ e, RPUSH $ e, LPUSHX $ e, RPUSHX $ e, LSET $ 0 e,
     LINSERT $ AFTER e e, LREM $ 0 e, LTRIM $ 0 1, ZADD $ 1 m, ZREM $ m, ZREMRANGEBYRANK $ 0 1,
-    ZREMRANGEBYSCORE $ 0 1, ZREMRANGEBYLEX $ - +, SADD $ m, SREM $ m`),
+    ZREMRANGEBYSCORE $ 0 1, ZREMRANGEBYLEX $ - +, SADD $ m, SREM $ m, SETRANGE $ 0 x`),
   'read write': calls(`SET $ 1 GET, GETSET $ 1, GETDEL $, GETEX $, INCR $, DECR $, INCRBY $ 1, DECRBY $ 1,
     INCRBYFLOAT $ 1, HINCRBY $ f 1, HINCRBYFLOAT $ f 1, LPOP $, RPOP $, ZINCRBY $ 1 m, ZADD $ INCR 0 m,
     ZPOPMIN $, ZPOPMAX $, MOVE $ 1, SPOP $`),

@@ -7,7 +7,7 @@ BACKENDS = {"built-in": "django.core.cache.backends.redis.RedisCache", "django-r
 
 
 def run():
-    options = {"LOCATION": f"{URLS[0]}/1", "KEY_PREFIX": "shop"}
+    options = {"LOCATION": URLS[0].replace("?", "/1?"), "KEY_PREFIX": "shop"}
     settings.configure(CACHES={name: {"BACKEND": backend, **options} for name, backend in BACKENDS.items()})
     results = redis.from_url(URLS[1])
     results.set("shop:result", "kept")

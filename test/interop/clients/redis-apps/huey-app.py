@@ -19,7 +19,10 @@ def define_tasks(huey):
 
     @huey.task(retries=1)
     def fail():
-        raise ValueError(f"attempt {huey.storage.incr('attempt')}")
+        attempt = huey.storage.incr("attempt")
+        if attempt == 1:
+            raise ValueError("the first attempt fails")
+        huey.storage.conn.rpush(f"huey.retried.{huey.name}", attempt)
 
     return take_turn, fail
 
@@ -36,7 +39,7 @@ def run_storage(name):
         turns = [result(blocking=True, timeout=60) for result in queued]
         # The worker is waiting for this task when its scheduler enqueues it.
         turns.append(take_turn.schedule(delay=0.2)(blocking=True, timeout=60))
-        attempts = huey.storage.incr("attempt", 0)
+        attempts = int(huey.storage.conn.blpop(f"huey.retried.{name}", 50)[1])
     huey.flush()
     return {"turns": turns, "attempts": attempts, "resultsLeft": huey.result_count()}
 

@@ -16,5 +16,5 @@ def run():
     }
     if "unique" in inspect.signature(queue.enqueue_job).parameters:
         attempts["unique"] = lambda: queue.enqueue("os.getpid", job_id="once", unique=True)
-    refused = {name: "RQ is not supported" in (error_of(attempt) or "") for name, attempt in attempts.items()}
-    return {"refused": refused, "jobs": queue.count + len(client.keys("rq:job:*") + client.keys("rq:scheduled:*"))}
+    errors = {name: error_of(attempt) for name, attempt in attempts.items()}
+    return {"errors": errors, "jobs": queue.count + len(client.keys("rq:job:*"))}
