@@ -21,6 +21,7 @@ import { ResultStore } from './report/result-store.ts'
 import { sectionCells, textTable } from './report/table.ts'
 import { archiveSuite } from './suites/archive.ts'
 import { celerySuite } from './suites/celery.ts'
+import { cliRecordsSuite } from './suites/cli-records.ts'
 import { clusterSuite } from './suites/cluster.ts'
 import { codecsSuite } from './suites/compression.ts'
 import { consumeSuite } from './suites/consume.ts'
@@ -38,6 +39,7 @@ import { keyspaceSuite } from './suites/keyspace.ts'
 import { keyspaceFailoverSuite } from './suites/keyspace-failover.ts'
 import { latencySuite } from './suites/latency.ts'
 import { linksSuite } from './suites/links.ts'
+import { listsSuite } from './suites/lists.ts'
 import { locksSuite } from './suites/locks.ts'
 import { middlewareSuite } from './suites/middleware.ts'
 import { outboxSuite } from './suites/outbox.ts'
@@ -104,6 +106,8 @@ const SUITES: readonly Suite[] = [
   outboxSuite,
   serviceScalingSuite,
   jobBacklogSuite,
+  listsSuite,
+  cliRecordsSuite,
   clusterSuite,
   movesSuite,
   securitySuite,

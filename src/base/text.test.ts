@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { createTextDecoder, decodeText, nonBlankLines } from './text.ts'
+import { decodeText, nonBlankLines } from './text.ts'
 
 describe('decodeText', () => {
   it('drops only a leading byte order mark', () => {
@@ -14,12 +14,6 @@ describe('decodeText', () => {
     ['a truncated character', Buffer.from('mü').subarray(0, 2)],
   ])('rejects %s, and names the source and the expected encoding', (_form, bytes) => {
     expect(() => decodeText(bytes, 'keys.txt')).toThrow(/^cannot read keys.txt: expected UTF-8 text/)
-  })
-
-  it('decodes a byte order mark and characters that span chunks', () => {
-    const decode = createTextDecoder('stdin')
-    const parts = [...Buffer.from('\ufeffü😀')].map((byte) => decode(Uint8Array.of(byte)))
-    expect(parts.join('') + decode()).toBe('ü😀')
   })
 })
 

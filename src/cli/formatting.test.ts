@@ -35,12 +35,21 @@ describe('--format', () => {
     ['%k{x}', 'k{x}'],
     ['\\t\\n\\\\\\x41\\q', '\t\n\\A\\q'],
   ])('%j prints %j', (format, text) => {
-    expect(compileOutputFormat(format)(record).toString()).toBe(text)
+    expect(compileOutputFormat(format)([record]).toString()).toBe(text)
+  })
+
+  it('prints many records into one buffer, which grows for long keys and headers', () => {
+    const headers = [{ key: 'ü', value: Buffer.from('€'.repeat(40)) }]
+    const long = { ...record, key: Buffer.alloc(300, 'k'), headers }
+    const text = `${long.key} ü=${headers[0]!.value};`
+    expect(compileOutputFormat('%i %k %h;')([long, record, long]).toString()).toBe(
+      `1 ${text}2 k a=1,b=NULL;3 ${text}`,
+    )
   })
 
   it('prints nothing for null, and leaves binary data unchanged', () => {
     const raw = Buffer.from([0xff, 0x00])
-    expect(compileOutputFormat('%k|%v|%K')({ ...record, key: null, value: raw })).toEqual(
+    expect(compileOutputFormat('%k|%v|%K')([{ ...record, key: null, value: raw }])).toEqual(
       Buffer.from([0x7c, 0xff, 0, 0x7c, 0x2d, 0x31]),
     )
   })

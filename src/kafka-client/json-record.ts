@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer'
 import { jsonText } from '../base/json-text.ts'
 import type { ConsumedRecord, OutgoingRecord, RecordHeader } from './record.ts'
 
@@ -8,7 +9,6 @@ type SerializableRecord = Omit<ConsumedRecord, 'leaderEpoch'>
 type Fail = (reason: string) => never
 
 const RECORD_FIELDS = new Set(['key', 'value', 'headers', 'partition', 'timestamp', 'topic', 'offset'])
-const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}(?:==)?|[A-Za-z0-9+/]{3}=?)?$/
 
 /**
@@ -17,12 +17,7 @@ const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}(?:==)?|[A-Za-z0-9+/]{3
  */
 export function bytesToJson(bytes: Buffer | null, base64: boolean): string | null | { base64: string } {
   if (bytes === null) return null
-  if (base64) return { base64: bytes.toString('base64') }
-  try {
-    return UTF8.decode(bytes)
-  } catch {
-    return { base64: bytes.toString('base64') }
-  }
+  return base64 || !isUtf8(bytes) ? { base64: bytes.toString('base64') } : bytes.toString()
 }
 
 /** Converts a record to the JSON object format that `recordFromJson` accepts. */
@@ -60,8 +55,8 @@ export function recordFromJson(parsed: unknown, fail: Fail): OutgoingRecord {
     key: parseBytes(key, 'key', fail),
     value: parseBytes(value, 'value', fail),
     headers: parseHeaders(headers, fail),
-    ...(partition === undefined ? {} : { partition: parseInteger(partition, 'partition') }),
-    ...(timestamp === undefined ? {} : { timestampMs: parseInteger(timestamp, 'timestamp', NO_TIMESTAMP) }),
+    partition: partition === undefined ? undefined : parseInteger(partition, 'partition'),
+    timestampMs: timestamp === undefined ? undefined : parseInteger(timestamp, 'timestamp', NO_TIMESTAMP),
   }
 }
 

@@ -10,9 +10,9 @@ export interface OutgoingRecord {
   readonly value: Buffer | null
   readonly headers?: readonly RecordHeader[]
   /** The target partition. Default: chosen by key hash, or by the sticky partitioner if there is no key. */
-  readonly partition?: number
+  readonly partition?: number | undefined
   /** The timestamp in milliseconds since the Unix epoch. Default: the current time. */
-  readonly timestampMs?: number
+  readonly timestampMs?: number | undefined
 }
 
 /**

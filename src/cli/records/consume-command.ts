@@ -1,4 +1,5 @@
 import { Option } from 'commander'
+import { partitionPoint } from '../../base/collections.ts'
 import { findTopic } from '../../kafka-client/admin/topic-admin.ts'
 import { unknownPartitionMessage } from '../../kafka-client/client-error.ts'
 import { Consumer } from '../../kafka-client/consume/consumer.ts'
@@ -123,7 +124,7 @@ function parseRange(
 
 /** Specifies how `consume` filters and formats records, and when it stops. */
 interface PrintOptions {
-  readonly print: (record: ConsumedRecord) => Buffer
+  readonly print: (records: readonly ConsumedRecord[]) => Buffer | string
   readonly filter: (record: ConsumedRecord) => boolean
   readonly countMax: number
   readonly ends: ReadonlyMap<string, number> | null
@@ -141,7 +142,11 @@ async function printAll({ io }: CliSession, source: RecordSource, options: Print
   try {
     while (!stopped && remaining > 0 && !(ends !== null && hasReachedEnds(source, ends))) {
       const fetched = await source.consumer.poll(POLL_TIMEOUT_MS).catch(ignoreOutage(io, ends === null))
-      const polled = ends === null ? fetched : fetched.filter((record) => isBeforeEnd(record, ends))
+      // A poll returns the records of one partition, in order.
+      const polled = fetched.slice(
+        0,
+        partitionPoint(fetched, (record) => ends === null || isBeforeEnd(record, ends)),
+      )
       markUnprinted(source, fetched[polled.length])
       const records = polled.filter(filter).slice(0, remaining)
       readCount += polled.length
@@ -149,7 +154,7 @@ async function printAll({ io }: CliSession, source: RecordSource, options: Print
       if (io.columns === null) progress.update(readCount, null, `${readCount} records`)
       if (records.length === 0) continue
       try {
-        await io.out(Buffer.concat(records.map(print)))
+        await io.out(print(records))
       } catch (error) {
         markUnprinted(source, records[0])
         throw error
@@ -180,9 +185,15 @@ function isBeforeEnd({ topic, partition, offset }: PartitionOffset, ends: Readon
   return offset < (ends.get(partitionKey(topic, partition)) ?? 0)
 }
 
-function jsonPrinter(base64: boolean): (record: ConsumedRecord & { deliveryCount?: number }) => Buffer {
-  return (record) =>
-    Buffer.from(`${formatJson({ ...recordToJson(record, base64), delivery_count: record.deliveryCount })}\n`)
+function jsonPrinter(base64: boolean) {
+  return (records: readonly (ConsumedRecord & { deliveryCount?: number })[]): string => {
+    let text = ''
+    for (const record of records) {
+      const json = recordToJson(record, base64)
+      text += `${formatJson(record.deliveryCount ? { ...json, delivery_count: record.deliveryCount } : json)}\n`
+    }
+    return text
+  }
 }
 
 async function selectPartitions(
@@ -245,6 +256,7 @@ async function openStandaloneSource(
   if (nonEmpty.length === 0) return null
   const consumer = new Consumer(cluster, {
     isolationLevel,
+    reusesBuffers: true,
     offsetReset: start.kind === 'offset' && isExact ? 'fail' : 'earliest',
   })
   consumer.assign(nonEmpty)
@@ -286,7 +298,7 @@ function openGroupSource(
     groupId,
     topics,
     start,
-    fetchOptions: { isolationLevel },
+    fetchOptions: { isolationLevel, reusesBuffers: true },
     unprocessedOffsets: () => unprinted.values(),
     onAssigned: (partitions) => {
       // After a rebalance, reading restarts from the committed offsets.

@@ -12,7 +12,7 @@ interface SharedConsumeOptions {
   readonly topics: readonly string[]
   readonly ack: Acknowledgement
   readonly countMax: number
-  readonly print: (record: AcquiredRecord) => Buffer
+  readonly print: (records: readonly AcquiredRecord[]) => Buffer | string
 }
 
 /** Implements `consume --share-group`. A record is acknowledged only after it was written to stdout. */
@@ -27,7 +27,7 @@ export async function consumeShared(session: CliSession, options: SharedConsumeO
         .catch(ignoreOutage(io))
       const records = polled.slice(0, remaining)
       if (records.length === 0) continue
-      await io.out(Buffer.concat(records.map(options.print)))
+      await io.out(options.print(records))
       remaining -= records.length
       await consumer.acknowledge(records, options.ack).catch((error) => {
         const isTemporary =

@@ -1,4 +1,5 @@
 import { parseJson } from '../../base/exact-json.ts'
+import type { Mutable } from '../../base/mutable.ts'
 import { recordFromJson } from '../../kafka-client/json-record.ts'
 import type { OutgoingRecord, RecordHeader } from '../../kafka-client/record.ts'
 import { CliError, usageError } from '../common/cli-error.ts'
@@ -37,21 +38,24 @@ export function compileInputFormat(format: string): LineParser {
     const fail = (reason: string): never => {
       throw new CliError(`input line ${lineNumber} ${reason}`)
     }
-    if (!line.subarray(0, prefix.length).equals(prefix))
+    if (prefix.length > 0 && !line.subarray(0, prefix.length).equals(prefix))
       fail(`does not start with '${prefix}', which --format requires`)
-    let record: OutgoingRecord = { key: null, value: null, headers: [] }
+    const record: Mutable<OutgoingRecord> = { key: null, value: null, headers: [] }
     let position = prefix.length
     for (const { token, encoding, delimiter } of fields) {
-      const next = delimiter === null ? line.length : line.indexOf(delimiter, position)
+      const next = delimiter === null ? line.length : line.indexOf(needleOf(delimiter), position)
       if (next < 0) return fail(`has no '${delimiter}' after %${token}, which --format requires`)
       const bytes = line.subarray(position, next)
-      record = { ...record, ...parseField(token, decodeField(bytes, encoding, fail), fail) }
+      setField(record, token, decodeField(bytes, encoding, fail), fail)
       position = next + (delimiter?.length ?? 0)
     }
     if (position < line.length) fail('has extra text after the end of the --format pattern')
     return record
   }
 }
+
+/** Returns a separator in the form that `Buffer.indexOf` finds fastest. */
+export const needleOf = (separator: Buffer) => (separator.length === 1 ? separator[0]! : separator)
 
 function toFields(parts: readonly FormatPart[]): Field[] {
   const fields: Field[] = []
@@ -82,14 +86,18 @@ function decodeField(
   return Buffer.from(digits, encoding)
 }
 
-function parseField(token: string, bytes: Buffer, fail: (reason: string) => never): Partial<OutgoingRecord> {
-  if (token === 'k') return { key: bytes }
-  if (token === 'v') return { value: bytes }
-  const text = bytes.toString('utf8')
-  if (token === 'h') return { headers: parseHeaders(text, fail) }
-  if (!/^\d{1,15}$/.test(text))
-    return fail(`has '${text}' for %${token}, which must be a non-negative integer`)
-  return token === 'p' ? { partition: Number(text) } : { timestampMs: Number(text) }
+function setField(
+  record: Mutable<OutgoingRecord>,
+  token: string,
+  bytes: Buffer,
+  fail: (reason: string) => never,
+): void {
+  if (token === 'k') record.key = bytes
+  else if (token === 'v') record.value = bytes
+  else if (token === 'h') record.headers = parseHeaders(bytes.toString(), fail)
+  else if (/^\d{1,15}$/.test(bytes.toString()))
+    record[token === 'p' ? 'partition' : 'timestampMs'] = Number(bytes.toString())
+  else fail(`has '${bytes}' for %${token}, which must be a non-negative integer`)
 }
 
 function parseHeaders(text: string, fail: (reason: string) => never): RecordHeader[] {

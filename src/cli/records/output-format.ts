@@ -22,8 +22,8 @@ const TOKENS: Readonly<Record<string, TokenFormatter>> = {
 }
 
 /**
- * Compiles a kcat-style `consume --format` string into a function that formats a record. A null key or value
- * prints nothing.
+ * Compiles a kcat-style `consume --format` string into a function that formats records. Its next call
+ * overwrites the returned buffer. A null key or value prints nothing.
  * - %t, %p, %o: topic, partition, offset
  * - %k, %v (or %s): key, value; append `{hex}` or `{base64}` to encode them
  * - %K, %S: key and value size in bytes, or -1 if null
@@ -32,19 +32,40 @@ const TOKENS: Readonly<Record<string, TokenFormatter>> = {
  * - %i: number of printed records, including this one
  * - %%, `\n`, `\r`, `\t`, `\0`, `\\`, `\xHH`: escapes
  */
-export function compileOutputFormat(format: string): (record: PrintedRecord) => Buffer {
+export function compileOutputFormat(format: string): (records: readonly PrintedRecord[]) => Buffer {
   let printedCount = 0
   const parts = parseFormatString(format, `${Object.keys(TOKENS).join('')}i`).map((part): Part => {
     if (Buffer.isBuffer(part)) return part
     return part.token === 'i' ? () => String(printedCount) : withEncoding(TOKENS[part.token]!, part.encoding)
   })
-  return (record) => {
-    printedCount++
-    const pieces = parts.map((part) => (typeof part === 'function' ? part(record) : part))
-    return Buffer.concat(
-      pieces.map((piece) => (typeof piece === 'string' ? Buffer.from(piece) : (piece ?? EMPTY))),
-    )
+  let output = Buffer.alloc(0)
+  return (records) => {
+    let end = 0
+    for (const record of records) {
+      printedCount++
+      for (const part of parts) {
+        const piece = typeof part === 'function' ? part(record) : part
+        if (piece === null) continue
+        const endMax = end + (typeof piece === 'string' ? 3 * piece.length : piece.length)
+        if (endMax > output.length) output = Buffer.concat([output], 2 * endMax)
+        end = append(output, end, piece)
+      }
+    }
+    return output.subarray(0, end)
   }
+}
+
+/** Writes a piece and returns its end. For a few ASCII characters, a loop is faster than a call to Node.js. */
+function append(output: Buffer, position: number, piece: string | Buffer): number {
+  if (typeof piece === 'string') {
+    for (let index = 0; index < piece.length; index++) {
+      const code = piece.charCodeAt(index)
+      if (code >= 0x80 || piece.length > 32) return position + output.write(piece, position)
+      output[position + index] = code
+    }
+  } else if (piece.length === 1) output[position] = piece[0]!
+  else output.set(piece, position)
+  return position + piece.length
 }
 
 type TokenFormatter = (record: PrintedRecord) => string | Buffer | null
@@ -56,5 +77,3 @@ function withEncoding(token: TokenFormatter, encoding: BinaryEncoding | null): T
     return Buffer.isBuffer(bytes) ? bytes.toString(encoding) : bytes
   }
 }
-
-const EMPTY = Buffer.alloc(0)

@@ -1,11 +1,12 @@
 import { createReadStream, statSync } from 'node:fs'
+import { sumBy } from '../../base/collections.ts'
 import { RateThrottle } from '../../base/rate-throttle.ts'
-import { createTextDecoder } from '../../base/text.ts'
 import { describeConfigs } from '../../kafka-client/admin/config-admin.ts'
 import { findOrAutoCreateTopic, findTopic } from '../../kafka-client/admin/topic-admin.ts'
 import { isKafkaError } from '../../kafka-client/client-error.ts'
 import { Producer } from '../../kafka-client/produce/producer.ts'
-import type { OutgoingRecord, ProduceReceipt } from '../../kafka-client/record.ts'
+import { estimateRecordBytes, type SendListener } from '../../kafka-client/produce/producer-batch.ts'
+import type { OutgoingRecord } from '../../kafka-client/record.ts'
 import { COMPRESSIONS, type Compression } from '../../protocol/record-batch.ts'
 import { acksOption } from '../common/acks-option.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_OK, usageError } from '../common/cli-error.ts'
@@ -16,11 +17,11 @@ import { formatCount } from '../common/io/format-quantities.ts'
 import { formatJson } from '../common/io/json-output.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { fileReadError } from '../common/io/read-file.ts'
-import { LINE_BYTES_MAX, readTextLines, splitLines } from '../common/io/split-lines.ts'
+import { LINE_BYTES_MAX, normalizeText, splitChunks } from '../common/io/split-lines.ts'
 import { suggestNames } from '../common/names/name-suggestions.ts'
 import { collectPairs, collectStrings, parseCount, parseNonNegative } from '../common/option-parsers.ts'
 import { formatOptionParser } from './format-string.ts'
-import { compileInputFormat, type LineParser, parseJsonRecordLine } from './input-format.ts'
+import { compileInputFormat, type LineParser, needleOf, parseJsonRecordLine } from './input-format.ts'
 
 /** The options of `produce`. */
 interface ProduceOptions {
@@ -49,8 +50,9 @@ interface ProduceOptions {
   readonly file?: readonly string[]
 }
 
-/** The number of unacknowledged records at which `produce` pauses reading its input. */
-const IN_FLIGHT_MAX = 20_000
+/** The size of the records after which `produce` waits for their acknowledgments before it reads more input. */
+const IN_FLIGHT_BYTES_MAX = 4 * 1024 * 1024
+const READ_BYTES = 512 * 1024
 
 /**
  * Implements `produce`: sends each input line as a record. Stops at the first failure, and reports the
@@ -64,7 +66,6 @@ async function produce(session: CliSession, topic: string, options: ProduceOptio
   const { acks, compression } = options
   const producer = new Producer(cluster, { acks, compression, idempotent: options.idempotent && acks === -1 })
   const tracker = new SendTracker(session, topic)
-  const parseRecord = createRecordParser(options)
   const isTyped = io.isInteractive && options.file === undefined
   if (isTyped) {
     target.warnIfMissing()
@@ -80,22 +81,20 @@ async function produce(session: CliSession, topic: string, options: ProduceOptio
       tracker.stop()
     })
   })
-  const throttle = options.rate === undefined ? null : new RateThrottle(io.environment, options.rate)
   const progress = new ProgressBar(io, 'producing')
   try {
     await checkEncoding(options)
-    let line = 0
     let count = 0
-    for await (const input of tracker.untilStopped(readInputs(session, options))) {
-      const record = parseRecord(input, ++line)
-      if (record === null) continue
-      if (++count === 1) await checkPartitions(session, options, await target.ensureExists())
-      if (record.timestampMs !== undefined && !options.allowExpired)
-        await target.checkRetention(record.timestampMs, line)
-      if (throttle !== null) await throttle.acquire()
+    let unflushedBytes = 0
+    for await (const records of tracker.untilStopped(readRecords(session, options, target))) {
+      tracker.send(producer, records)
+      count += records.length
       if (!isTyped) progress.update(count, null, `${count} records`)
-      tracker.track(producer.send(topic, record))
-      if (tracker.pendingCount >= IN_FLIGHT_MAX) await Promise.race([producer.flush(), abandoned])
+      unflushedBytes += sumBy(records, estimateRecordBytes)
+      if (unflushedBytes >= IN_FLIGHT_BYTES_MAX) {
+        unflushedBytes = 0
+        await Promise.race([producer.flush(), abandoned])
+      }
       await tracker.flushOutput()
     }
   } catch (error) {
@@ -112,6 +111,30 @@ async function produce(session: CliSession, topic: string, options: ProduceOptio
   return tracker.failure === null ? EXIT_OK : printError(io, json, tracker.failure)
 }
 
+/** Yields the records of the input in groups. If a line is invalid, yields the records before it and then throws. */
+async function* readRecords(session: CliSession, options: ProduceOptions, target: TargetTopic) {
+  const parseRecord = createRecordParser(options)
+  const throttle = options.rate === undefined ? null : new RateThrottle(session.io.environment, options.rate)
+  let line = 0
+  let count = 0
+  for await (const inputs of readInputs(session, options)) {
+    const records: OutgoingRecord[] = []
+    try {
+      for (const input of inputs) {
+        const record = parseRecord(input, ++line)
+        if (record === null) continue
+        if (++count === 1) await checkPartitions(session, options, await target.ensureExists())
+        if (record.timestampMs !== undefined && !options.allowExpired)
+          await target.checkRetention(record.timestampMs, line)
+        if (throttle !== null) await throttle.acquire()
+        records.push(record)
+      }
+    } finally {
+      yield records
+    }
+  }
+}
+
 /** Returns whether a path can be read twice, unlike a pipe. */
 const isFile = (path: string) => statSync(path, { throwIfNoEntry: false })?.isFile()
 
@@ -121,11 +144,8 @@ const encodingError = (message: string) =>
 /** Rejects an import from files before its first write if any part of them is not text. */
 async function checkEncoding({ file = [], binary, singleRecord }: ProduceOptions): Promise<void> {
   if (binary || singleRecord) return
-  for (const path of file.filter(isFile)) {
-    const decode = createTextDecoder(path, encodingError)
-    for await (const chunk of fileChunks(path)) decode(chunk)
-    decode()
-  }
+  for (const path of file.filter(isFile))
+    for await (const _ of normalizeText(fileChunks(path), path, encodingError));
 }
 
 /** Rejects an import from files before its first write if a record names a missing partition. */
@@ -137,13 +157,14 @@ async function checkPartitions(
   if (!(options.fromJson || options.format?.includes('%p')) || !options.file?.every(isFile)) return
   const parseRecord = createRecordParser(options)
   let line = 0
-  for await (const input of readInputs(session, options)) {
-    const partition = parseRecord(input, ++line)?.partition ?? 0
-    if (partition >= partitionCount)
-      throw new CliError(
-        `input line ${line} is for partition ${partition}, but the topic has only ${formatCount(partitionCount, 'partition')}: add partitions, or pass --partition`,
-      )
-  }
+  for await (const inputs of readInputs(session, options))
+    for (const input of inputs) {
+      const partition = parseRecord(input, ++line)?.partition ?? 0
+      if (partition >= partitionCount)
+        throw new CliError(
+          `input line ${line} is for partition ${partition}, but the topic has only ${formatCount(partitionCount, 'partition')}: add partitions, or pass --partition`,
+        )
+    }
 }
 
 function checkOptions({ fromJson, key, keySeparator, format, singleRecord, binary }: ProduceOptions): void {
@@ -159,17 +180,21 @@ function checkOptions({ fromJson, key, keySeparator, format, singleRecord, binar
 }
 
 /**
- * Yields each line of stdin or of the `--file` inputs. With `--single-record`, yields each input as one
- * buffer.
+ * Yields the lines of stdin or of the `--file` inputs, in groups to send at once. With `--single-record`, each input
+ * is one line.
  */
 async function* readInputs(
   { io }: CliSession,
-  { file, singleRecord, binary }: ProduceOptions,
-): AsyncGenerator<Buffer | string> {
+  { file, singleRecord, binary, rate }: ProduceOptions,
+): AsyncGenerator<Buffer[]> {
   for (const path of file ?? [null]) {
-    const input = path === null ? io.input() : fileChunks(path)
-    if (singleRecord === true) yield await readAll(input)
-    else yield* binary ? splitLines(input) : readTextLines(input, path ?? 'stdin', encodingError)
+    const input = path === null ? io.input(READ_BYTES) : fileChunks(path)
+    if (singleRecord === true) yield [await readAll(input)]
+    else
+      for await (const lines of splitChunks(
+        binary ? input : normalizeText(input, path ?? 'stdin', encodingError),
+      ))
+        yield* rate === undefined ? [lines] : lines.map((line) => [line])
   }
 }
 
@@ -290,56 +315,59 @@ class TargetTopic {
  * start at 1. The function returns null for a blank line of text.
  */
 function createRecordParser(options: ProduceOptions) {
-  const { partition, emptyAsNull, fromJson, header = [] } = options
+  const { partition, emptyAsNull, fromJson, binary, singleRecord, header = [] } = options
   const headers = header.map(([name, value]) => ({ key: name, value: Buffer.from(value) }))
   const key = options.key === undefined ? null : Buffer.from(options.key)
   const read = createLineParser(options)
   // If the whole line is the value, only an empty line can be a tombstone.
   const keepsEmpty = emptyAsNull && !fromJson && (options.format ?? options.keySeparator) === undefined
-  return (line: Buffer | string, lineNumber: number): OutgoingRecord | null => {
-    const isText = typeof line === 'string'
-    if (isText && line.trim() === '' && !(keepsEmpty && line === '')) return null
-    const record = read(isText ? Buffer.from(line) : line, lineNumber)
+  return (line: Buffer, lineNumber: number): OutgoingRecord | null => {
+    if (!binary && !singleRecord && isBlank(line) && !(keepsEmpty && line.length === 0)) return null
+    const record = read(line, lineNumber)
     const isEmpty = fromJson !== true && record.value?.length === 0
     return {
-      ...record,
       key: record.key ?? key,
       value: isEmpty && emptyAsNull === true ? null : (record.value ?? null),
-      headers: [...headers, ...(record.headers ?? [])],
-      ...(partition === undefined ? {} : { partition }),
+      headers: record.headers?.length ? [...headers, ...record.headers] : headers,
+      partition: partition ?? record.partition,
+      timestampMs: record.timestampMs,
     }
   }
 }
+
+/** Decodes only a line that does not start with a visible ASCII character. */
+const isBlank = (line: Buffer) => !(line[0]! > 0x20 && line[0]! < 0x80) && line.toString().trim() === ''
 
 function createLineParser({ format, fromJson, keySeparator }: ProduceOptions): LineParser {
   if (format !== undefined) return compileInputFormat(format)
   if (fromJson === true) return parseJsonRecordLine
   if (keySeparator === undefined) return (line) => ({ key: null, value: line })
+  const separator = Buffer.from(keySeparator)
   return (line, lineNumber) => {
-    const end = line.indexOf(keySeparator)
+    const end = line.indexOf(needleOf(separator))
     if (end < 0)
       throw new CliError(`input line ${lineNumber} does not contain the key separator '${keySeparator}'`)
-    return { key: line.subarray(0, end), value: line.subarray(end + Buffer.byteLength(keySeparator)) }
+    return { key: line.subarray(0, end), value: line.subarray(end + separator.length) }
   }
 }
 
 async function* fileChunks(path: string): AsyncGenerator<Buffer> {
   try {
-    for await (const chunk of createReadStream(path)) yield chunk as Buffer
+    for await (const chunk of createReadStream(path, { highWaterMark: READ_BYTES })) yield chunk as Buffer
   } catch (error) {
     throw fileReadError(path, error)
   }
 }
 
 /** Tracks the acknowledgments and failures of produced records, and reports their offsets. */
-class SendTracker {
+class SendTracker implements SendListener {
   readonly #session: CliSession
   readonly #topic: string
   readonly #ranges = new Map<number, { count: number; first: number; last: number }>()
   readonly #lines: string[] = []
   #wake: (() => void) | null = null
   #isStopped = false
-  pendingCount = 0
+  #pendingCount = 0
   /** The first error, or null. An error stops the reading of input. */
   failure: unknown = null
 
@@ -348,15 +376,14 @@ class SendTracker {
     this.#topic = topic
   }
 
-  track(sent: Promise<ProduceReceipt>): void {
-    this.pendingCount++
-    sent.then(
-      (receipt) => this.#onAcknowledged(receipt),
-      (error: unknown) => {
-        this.pendingCount--
-        this.fail(error)
-      },
-    )
+  send(producer: Producer, records: readonly OutgoingRecord[]): void {
+    this.#pendingCount += records.length
+    if (records.length > 0) producer.sendAll(this.#topic, records, this)
+  }
+
+  onFailed(error: unknown): void {
+    this.#pendingCount--
+    this.fail(error)
   }
 
   fail(error: unknown): void {
@@ -366,7 +393,7 @@ class SendTracker {
 
   /** Records a failure if any records are still unacknowledged. */
   failPending(): void {
-    const { pendingCount } = this
+    const pendingCount = this.#pendingCount
     if (pendingCount === 0) return
     const [records, pronoun] =
       pendingCount === 1 ? ['1 record was', 'it'] : [`${pendingCount} records were`, 'they']
@@ -417,10 +444,10 @@ class SendTracker {
     return lines
   }
 
-  #onAcknowledged({ topic, partition, offset, timestampMs }: ProduceReceipt): void {
-    this.pendingCount--
+  onStored(partition: number, offset: number, timestampMs: number): void {
+    this.#pendingCount--
     if (this.#session.json)
-      this.#lines.push(`${formatJson({ topic, partition, offset, timestamp: timestampMs })}\n`)
+      this.#lines.push(`${formatJson({ topic: this.#topic, partition, offset, timestamp: timestampMs })}\n`)
     const range = this.#ranges.get(partition)
     if (range === undefined) this.#ranges.set(partition, { count: 1, first: offset, last: offset })
     else {

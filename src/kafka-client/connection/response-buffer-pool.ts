@@ -14,8 +14,8 @@ export class ResponseBufferPool implements FrameAllocator {
   readonly #pool = new BufferPool(IDLE_BYTES_MAX)
   readonly #borrowed = new WeakMap<ArrayBufferLike, Buffer>()
 
-  acquire(bytesMin: number): Buffer {
-    const buffer = this.#pool.acquire(bytesMin)
+  acquire(bytesMin: number, preferredBytes = bytesMin): Buffer {
+    const buffer = this.#pool.acquireIdle(preferredBytes) ?? this.#pool.acquire(bytesMin)
     this.#borrowed.set(buffer.buffer, buffer)
     return buffer
   }

@@ -115,6 +115,30 @@ describe('consumer', () => {
     expect(await poll()).toEqual(['0/3 d'])
   })
 
+  it('reuses the buffer of a response, but not while its last records are valid', async () => {
+    const { logs, consumer, cluster, fake } = await setUp({ t: [1, 1] }, { reusesBuffers: true })
+    const text = (partition: number, offset: number) => `${partition}${offset}`.repeat(20_000)
+    const write = (offset: number) => {
+      for (const partition of [0, 1])
+        logs.values.set(partition, [...(logs.values.get(partition) ?? []), text(partition, offset)])
+      logs.wakeFetches()
+    }
+    const buffers = new Set<ArrayBufferLike>()
+    write(0)
+    consumer.assign([at(0, 0), at(1, 0)])
+    for (let offset = 0; offset < 5; offset++) {
+      await consumer.poll(60_000)
+      const { partition, value } = (await consumer.poll(60_000))[0]!
+      write(offset + 1)
+      await until(() => fake.broker(1).requestsOf('Fetch').length === offset + 2)
+      // This response follows that of the prefetch.
+      await cluster.sendToNode(1, 'Metadata', { topics: [] }, { channel: 'fetch' })
+      expect(value!.toString() === text(partition, offset)).toBe(true)
+      buffers.add(value!.buffer)
+    }
+    expect(buffers.size).toBe(2)
+  })
+
   it('E8: fetches without a session, by topic id', async () => {
     const { logs, consumer, poll, fake } = await setUp({ t: [1] })
     logs.values.set(0, ['a'])

@@ -1,3 +1,4 @@
+import { POOLED_BUFFER_BYTES_MAX } from '../../base/buffer-pool.ts'
 import { getOrCreate } from '../../base/collections.ts'
 import { asError } from '../../base/errors.ts'
 import { Wakeup } from '../../base/timing.ts'
@@ -5,6 +6,7 @@ import { loadCompression } from '../../protocol/compression.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { ClientError, InvalidResponseError, KafkaError, missingEntryError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
+import { ResponseBufferPool } from '../connection/response-buffer-pool.ts'
 import type { ConsumedRecord } from '../record.ts'
 import { backoff, DEFAULT_RETRY_POLICY } from '../retry.ts'
 import { type PartitionOffset, partitionKey, type TopicPartition } from '../topic-partition.ts'
@@ -27,6 +29,8 @@ export interface ConsumerOptions {
   readonly offsetReset?: 'earliest' | 'latest' | 'fail'
   /** How long retriable errors on a partition are retried before `poll` throws the last one. */
   readonly retryTimeoutMs?: number
+  /** Whether records are valid only until the next `poll`, so that their memory can be reused. Default: false. */
+  readonly reusesBuffers?: boolean
 }
 
 const DEFAULTS = {
@@ -34,6 +38,7 @@ const DEFAULTS = {
   isolationLevel: 1,
   offsetReset: 'earliest',
   retryTimeoutMs: 60_000,
+  reusesBuffers: false,
 } as const satisfies Required<ConsumerOptions>
 
 const FETCH_SIZES = { minBytes: 1, maxBytes: 16 * 1024 * 1024, partitionBytesMax: 1024 * 1024 }
@@ -65,13 +70,19 @@ export class Consumer {
   readonly #partitions = new Map<string, PartitionFetchState>()
   readonly #busyNodes = new Set<number>()
   readonly #paused = new Set<string>()
+  readonly #bufferPool: ResponseBufferPool | undefined
+  /** The bytes of the records that `poll` returned last. */
+  #polled: Buffer | null = null
   #failure: Error | null = null
   readonly #wakeup = new Wakeup()
   #isClosed = false
 
   constructor(cluster: Cluster, options: ConsumerOptions = {}) {
     this.#cluster = cluster
-    this.#options = { ...FETCH_SIZES, ...DEFAULTS, ...options }
+    this.#bufferPool = options.reusesBuffers ? new ResponseBufferPool() : undefined
+    // A response must fit a pooled buffer, with its headers.
+    const maxBytes = options.reusesBuffers ? POOLED_BUFFER_BYTES_MAX - 32 * 1024 : FETCH_SIZES.maxBytes
+    this.#options = { ...FETCH_SIZES, maxBytes, ...DEFAULTS, ...options }
   }
 
   /** Replaces the assigned partitions and their offsets. Discards all buffered records. */
@@ -125,6 +136,14 @@ export class Consumer {
   async poll(timeoutMs: number): Promise<ConsumedRecord[]> {
     const { environment } = this.#cluster
     const deadlineMs = environment.monotonicMs() + timeoutMs
+    const polled = this.#polled
+    this.#polled = null
+    // The partitions of one response share its buffer.
+    if (
+      polled &&
+      ![...this.#partitions.values()].some(({ fetched }) => fetched?.bytes.buffer === polled.buffer)
+    )
+      this.#bufferPool?.release(polled)
     while (!this.#isClosed) {
       if (this.#failure !== null) throw this.#takeFailure()
       const ready = this.#nextReady()
@@ -175,6 +194,7 @@ export class Consumer {
       throw new InvalidResponseError(
         `the fetch response for ${state.topic} [${state.partition}] contains no complete record batch`,
       )
+    if (this.#bufferPool) this.#polled = fetched.bytes
     state.fetched = null
     state.offset = nextOffset
     this.#fetchIdle()
@@ -237,7 +257,8 @@ export class Consumer {
       entries.push({ topic, partition, offset, topicId: (await this.#cluster.topic(topic)).id })
     const broker = { cluster: this.#cluster, nodeId, channel: 'fetch' } as const
     const timeoutMs = this.#options.maxWaitMs + RESPONSE_GRACE_MS
-    return (await fetchPartitions(broker, entries, this.#options, { timeoutMs })).outcomes
+    const options = { timeoutMs, ...(this.#bufferPool && { bufferPool: this.#bufferPool }) }
+    return (await fetchPartitions(broker, entries, this.#options, options)).outcomes
   }
 
   #handleOutcome(state: PartitionFetchState, nodeId: number, outcome: FetchOutcome | undefined): void {

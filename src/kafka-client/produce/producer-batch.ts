@@ -1,3 +1,4 @@
+import type { RecordInput } from '../../protocol/records.ts'
 import type { OutgoingRecord } from '../record.ts'
 
 /** The ID and epoch of an idempotent producer, which brokers use to drop duplicate batches (KIP-98). */
@@ -6,13 +7,16 @@ export interface ProducerIdentity {
   readonly producerEpoch: number
 }
 
-/** A record that is not yet acknowledged, with the callbacks that settle its `send` promise. */
-export interface PendingRecord {
-  readonly record: OutgoingRecord
-  readonly timestampMs: number
+/** Receives one call for each record of a `sendAll`. See `ProduceReceipt` for the arguments of `onStored`. */
+export interface SendListener {
+  onStored(partition: number, offset: number, timestampMs: number): void
+  onFailed(error: unknown): void
+}
+
+/** A record that is not yet acknowledged. */
+export interface PendingRecord extends Required<RecordInput> {
   readonly bytes: number
-  readonly resolve: (offset: number, timestampMs: number) => void
-  readonly reject: (error: Error) => void
+  readonly listener: SendListener
 }
 
 /** The producer identity and base sequence number of a batch. They stay the same across retries. */
@@ -21,11 +25,12 @@ interface BatchSequence extends ProducerIdentity {
 }
 
 const RECORD_OVERHEAD_BYTES = 24
+export const NO_HEADERS = [] as const
 
 /** Returns an upper estimate of a record's size in a batch, before compression. */
 export function estimateRecordBytes(record: OutgoingRecord): number {
   let bytes = RECORD_OVERHEAD_BYTES + (record.key?.length ?? 0) + (record.value?.length ?? 0)
-  for (const header of record.headers ?? [])
+  for (const header of record.headers ?? NO_HEADERS)
     bytes += 10 + Buffer.byteLength(header.key) + (header.value?.length ?? 0)
   return bytes
 }
@@ -51,20 +56,22 @@ export class ProducerBatch {
   }
 
   /**
-   * Resolves every record with its offset and timestamp. `baseOffset` is -1 if unknown. `appendTimeMs` is -1
+   * Reports every record's offset and timestamp. `baseOffset` is -1 if unknown. `appendTimeMs` is -1
    * unless the topic uses LogAppendTime.
    */
-  succeed(baseOffset: number, appendTimeMs: number): void {
-    for (const [index, pending] of this.records.entries())
-      pending.resolve(
-        baseOffset < 0 ? -1 : baseOffset + index,
-        appendTimeMs >= 0 ? appendTimeMs : pending.timestampMs,
+  succeed(partition: number, baseOffset: number, appendTimeMs: number): void {
+    let offset = baseOffset
+    for (const { listener, timestamp } of this.records)
+      listener.onStored(
+        partition,
+        baseOffset < 0 ? -1 : offset++,
+        appendTimeMs >= 0 ? appendTimeMs : timestamp,
       )
   }
 
   /** Rejects every record in the batch. The broker may or may not have stored them. */
   fail(error: Error): void {
-    for (const pending of this.records) pending.reject(error)
+    for (const pending of this.records) pending.listener.onFailed(error)
   }
 
   /** Splits an oversized batch into two closed halves. The original must not be used afterwards. */

@@ -1,3 +1,4 @@
+import { createHook } from 'node:async_hooks'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { type FakeBroker, HANG_UP, NO_RESPONSE } from '../../../test/support/fakes/fake-broker.ts'
 import { FakeCluster, type Leaders, topicId } from '../../../test/support/fakes/fake-cluster.ts'
@@ -84,6 +85,36 @@ describe('batching', () => {
     environment.advance(1)
     expect((await sent).map(({ offset }) => offset)).toEqual([0, 1, 2])
     expect(batchesOf(broker).map(valuesOf)).toEqual([['a', 'b', 'c']])
+  })
+
+  it('creates no promise for each record of sendAll, and reports each offset', async () => {
+    const { producer, log } = await setUp({ t: [1] }, { lingerMs: 1e9 })
+    const values = Array.from({ length: 3_000 }, (_, index) => String(index))
+    const offsets: string[] = []
+    let promiseCount = 0
+    const hook = createHook({ init: (_id, type) => (promiseCount += Number(type === 'PROMISE')) }).enable()
+    onTestFinished(() => void hook.disable())
+    producer.sendAll(
+      't',
+      values.map((value) => record(value)),
+      {
+        onStored: (_partition, offset) => offsets.push(String(offset)),
+        onFailed: (error) => offsets.push(String(error)),
+      },
+    )
+    await producer.flush()
+    expect(promiseCount).toBeLessThan(values.length / 5)
+    expect([offsets.join(), log.get('0')!.join()]).toEqual([values.join(), values.join()])
+  })
+
+  it('sends nothing after a record of sendAll that names a missing partition', async () => {
+    const { producer, log } = await setUp({ t: [1] }, { lingerMs: 1e9 })
+    const errors: unknown[] = []
+    const records = [record('a'), record('b', 7), record('c')]
+    producer.sendAll('t', records, { onStored: () => {}, onFailed: (error) => errors.push(error) })
+    await producer.flush()
+    expect(errors).toEqual([expect.any(InvalidOperationError), errors[0]])
+    expect(log.get('0')).toEqual(['a'])
   })
 
   it('puts an oversized record in its own batch', async () => {

@@ -1,5 +1,5 @@
 import { ByteBudget } from '../../base/byte-budget.ts'
-import { getOrCreate } from '../../base/collections.ts'
+import { getOrCreate, sumBy } from '../../base/collections.ts'
 import type { Timer } from '../../base/environment.ts'
 import { asError } from '../../base/errors.ts'
 import { DecompressionError, loadCompression } from '../../protocol/compression.ts'
@@ -29,7 +29,13 @@ import {
   produceRequest,
   produceVersionMax,
 } from './produce-request.ts'
-import { estimateRecordBytes, type ProducerBatch, type ProducerIdentity } from './producer-batch.ts'
+import {
+  estimateRecordBytes,
+  NO_HEADERS,
+  type ProducerBatch,
+  type ProducerIdentity,
+  type SendListener,
+} from './producer-batch.ts'
 
 /** The transaction state and hook that `TransactionalProducer` provides to its `Producer`. */
 interface ProducerTransactions {
@@ -113,12 +119,21 @@ export class Producer {
    * @throws ClientError if the write failed or its outcome is unknown
    */
   send(topic: string, record: OutgoingRecord): Promise<ProduceReceipt> {
-    if (this.#isClosed) return Promise.reject(new InvalidOperationError('the producer is closed'))
-    const sent = this.#send(topic, record)
+    return new Promise((resolve, onFailed) =>
+      this.sendAll(topic, [record], {
+        onStored: (partition, offset, timestampMs) => resolve({ topic, partition, offset, timestampMs }),
+        onFailed,
+      }),
+    )
+  }
+
+  /**
+   * Sends records like `send`, but without a promise for each, which costs more than the rest of a small record. If
+   * a record names a missing partition, the later ones fail too. Retains `records`, which must not be empty.
+   */
+  sendAll(topic: string, records: readonly OutgoingRecord[], listener: SendListener): void {
+    const sent = this.#send(topic, records, listener).finally(() => this.#pendingSends.delete(sent))
     this.#pendingSends.add(sent)
-    const onSettled = (): void => void this.#pendingSends.delete(sent)
-    sent.then(onSettled, onSettled)
-    return sent
   }
 
   /**
@@ -146,35 +161,52 @@ export class Producer {
     this.#lingerTimer?.cancel()
   }
 
-  async #send(topic: string, record: OutgoingRecord): Promise<ProduceReceipt> {
-    const bytes = estimateRecordBytes(record)
-    const metadata = await this.#loadMetadata(topic)
-    await this.#budget.reserve(bytes)
+  async #send(topic: string, records: readonly OutgoingRecord[], listener: SendListener): Promise<void> {
     try {
-      return await this.#enqueue(metadata, record, bytes)
-    } finally {
+      if (this.#isClosed) throw new InvalidOperationError('the producer is closed')
+      const bytes = sumBy(records, estimateRecordBytes)
+      const metadata = await this.#loadMetadata(topic)
+      await this.#budget.reserve(bytes)
+      await new Promise<void>((resolve) =>
+        this.#enqueue(metadata, records, counting(listener, records.length, resolve)),
+      )
       this.#budget.release(bytes)
+    } catch (error) {
+      for (const _ of records) listener.onFailed(error)
     }
   }
 
-  #enqueue(metadata: TopicMetadata, record: OutgoingRecord, bytes: number): Promise<ProduceReceipt> {
-    const topic = metadata.name
-    const partition = this.#choosePartition(metadata, record)
-    const queue = this.#queueFor(topic, partition)
-    const { environment } = this.#cluster
-    return new Promise((resolve, reject) => {
-      const pending = {
-        record,
-        bytes,
-        timestampMs: record.timestampMs ?? environment.wallMs(),
-        resolve: (offset: number, timestampMs: number) => resolve({ topic, partition, offset, timestampMs }),
-        reject,
+  #enqueue(
+    { name: topic, partitions }: TopicMetadata,
+    records: readonly OutgoingRecord[],
+    listener: SendListener,
+  ): void {
+    const wallMs = this.#cluster.environment.wallMs()
+    const nowMs = this.#cluster.environment.monotonicMs()
+    const led = partitions.filter(({ leaderId }) => leaderId >= 0)
+    const available = (led.length > 0 ? led : partitions).map(({ index }) => index)
+    const queues = new Map<number, PartitionBatchQueue>()
+    let error: Error | null = null
+    for (const record of records) {
+      const { key = null, value, headers = NO_HEADERS, timestampMs: timestamp = wallMs } = record
+      const partition =
+        record.partition ??
+        (key === null
+          ? this.#stickyPartitioner.partition(topic, available)
+          : partitionOfKey(key, partitions.length))
+      if (partitions[partition] === undefined)
+        error ??= new InvalidOperationError(unknownPartitionMessage(topic, partitions.length, partition))
+      if (error !== null) {
+        listener.onFailed(error)
+        continue
       }
-      const { opened, closed } = queue.add(pending, environment.monotonicMs(), this.#options.batchBytesMax)
+      if (!queues.has(partition)) queues.set(partition, this.#queueFor(topic, partition))
+      const pending = { key, value, headers, timestamp, bytes: estimateRecordBytes(record), listener }
+      const { opened, closed } = queues.get(partition)!.add(pending, nowMs, this.#options.batchBytesMax)
       if (closed) this.#stickyPartitioner.onBatchClosed(topic, partition)
       if (closed) this.#dispatch()
       else if (opened) this.#scheduleDispatch(this.#options.lingerMs)
-    })
+    }
   }
 
   /**
@@ -190,20 +222,6 @@ export class Producer {
       loading.catch(() => this.#topics.delete(topic)).finally(() => this.#loadingTopics.delete(topic))
     }
     return loading
-  }
-
-  #choosePartition(metadata: TopicMetadata, record: OutgoingRecord): number {
-    const { partitions, name } = metadata
-    if (record.partition !== undefined) {
-      if (partitions[record.partition] !== undefined) return record.partition
-      throw new InvalidOperationError(unknownPartitionMessage(name, partitions.length, record.partition))
-    }
-    if (record.key !== undefined && record.key !== null) return partitionOfKey(record.key, partitions.length)
-    const available = partitions.filter(({ leaderId }) => leaderId >= 0)
-    return this.#stickyPartitioner.partition(
-      name,
-      (available.length > 0 ? available : partitions).map(({ index }) => index),
-    )
   }
 
   #queueFor(topic: string, partition: number): PartitionBatchQueue {
@@ -297,12 +315,7 @@ export class Producer {
     if (this.#options.compression === 'zstd') await loadCompression()
     const { records, sequence } = queue.first!
     const batch = encodeBatch({
-      records: records.map(({ record, timestampMs }) => ({
-        key: record.key ?? null,
-        value: record.value,
-        headers: record.headers ?? [],
-        timestamp: timestampMs,
-      })),
+      records,
       compression: this.#options.compression,
       isTransactional: this.#options.transactions !== null,
       ...sequence,
@@ -323,7 +336,7 @@ export class Producer {
       this.#dispatch()
     } else if (errorCode === 0 || errorCode === ERROR_CODES.DUPLICATE_SEQUENCE_NUMBER) {
       this.#cluster.stalls.clear(queue)
-      queue.finishSend().succeed(errorCode === 0 ? baseOffset : -1, appendTimeMs)
+      queue.finishSend().succeed(queue.partition, errorCode === 0 ? baseOffset : -1, appendTimeMs)
       this.#dispatch()
     } else {
       this.#retryOrFail(queue, batch, new KafkaError(errorCode, operation, { brokerMessage: errorMessage }))
@@ -378,6 +391,21 @@ export class Producer {
       })
     }
     return this.#identity
+  }
+}
+
+/** Returns a listener that forwards to `listener`, and calls `onDone` after `count` records. */
+function counting(listener: SendListener, count: number, onDone: () => void): SendListener {
+  let remaining = count
+  return {
+    onStored(partition, offset, timestampMs) {
+      listener.onStored(partition, offset, timestampMs)
+      if (--remaining === 0) onDone()
+    },
+    onFailed(error) {
+      listener.onFailed(error)
+      if (--remaining === 0) onDone()
+    },
   }
 }
 

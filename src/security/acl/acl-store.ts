@@ -1,9 +1,10 @@
-import { getOrCreate } from '../../base/collections.ts'
+import { sortInBackground } from '../../base/background-scan.ts'
+import { getOrCreate, partitionPoint } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
-import { PageCollector } from '../../base/page-collector.ts'
+import { compareStrings } from '../../base/page-collector.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import type { ResourceType } from '../../model/security/access-control.ts'
-import type { SecurityEntry, SecurityEntryChange, SecurityStore } from '../security-store.ts'
+import type { SecurityEntryChange, SecurityStore } from '../security-store.ts'
 import {
   ACL_WILDCARD,
   type AclBinding,
@@ -39,6 +40,8 @@ export interface AclBindingFilter {
 export class AclStore {
   readonly #store: SecurityStore
   readonly #environment: Environment
+  /** The sorted names of the stored entries. Undefined until the first page, and null after a change. */
+  #sortedNames: Promise<string[]> | null | undefined
 
   constructor(store: SecurityStore, environment: Environment) {
     this.#store = store
@@ -57,7 +60,8 @@ export class AclStore {
   async find(filter: AclBindingFilter, countMax: number): Promise<readonly AclBinding[] | null> {
     const slice = new TimeSlice(this.#environment)
     const found: AclBinding[] = []
-    for (const acls of this.#scan(filter)) {
+    for (const name of this.#exactNames(filter) ?? this.#store.entries('rules').keys()) {
+      const acls = this.#matchingAcls(name, filter)
       if (found.length + acls.length > countMax) return null
       found.push(...acls)
       if (slice.isExpired) await slice.next()
@@ -65,15 +69,30 @@ export class AclStore {
     return found
   }
 
-  /** Returns up to `limit` matching ACLs in ID order, starting after the ID `after`. */
+  /** Returns up to `limit` matching ACLs in the order of their entries, starting after the ID `after`. */
   async page(filter: AclBindingFilter, after: string, limit: number): Promise<readonly AclBinding[]> {
+    if (this.#sortedNames === undefined)
+      this.#store.subscribe((table) => {
+        if (table === 'rules') this.#sortedNames = null
+      })
+    this.#sortedNames ??= sortInBackground(this.#environment, [...this.#store.entries('rules').keys()])
+    const names = this.#exactNames(filter) ?? (await this.#sortedNames)
+    const last = parseAclId(after)
+    const lastName = last === null ? after : aclEntryName(last)
     const slice = new TimeSlice(this.#environment)
-    const ids = new PageCollector({ prefix: '', after, limit })
-    for (const acls of this.#scan(filter)) {
-      for (const acl of acls) ids.add(aclIdOf(acl))
+    const found: AclBinding[] = []
+    for (
+      let index = partitionPoint(names, (name) => name < lastName);
+      index < names.length && found.length < limit;
+      index++
+    ) {
+      const acls = this.#matchingAcls(names[index]!, filter).sort((a, b) =>
+        compareStrings(aclIdOf(a), aclIdOf(b)),
+      )
+      found.push(...acls.filter((acl) => names[index] !== lastName || aclIdOf(acl) > after))
       if (slice.isExpired) await slice.next()
     }
-    return ids.sortedNames().flatMap((id) => parseAclId(id) ?? [])
+    return found.slice(0, limit)
   }
 
   /** Adds or deletes ACLs. Resolves to one result per ACL: null on success, or an error message. */
@@ -84,37 +103,25 @@ export class AclStore {
     return acls.map((acl) => errorByEntry.get(aclEntryName(acl)) ?? null)
   }
 
-  /** Yields the matching ACLs of each stored entry, or an empty array for an entry without matches. */
-  *#scan(filter: AclBindingFilter): Generator<readonly AclBinding[]> {
+  /** Returns the ACLs of one stored entry that match a filter. */
+  #matchingAcls(name: string, filter: AclBindingFilter): AclBinding[] {
     const { operation, permission } = filter
-    for (const [name, entry] of this.#candidates(filter)) {
-      const subject = parseAclEntryName(name)
-      if (subject === null || !matchesFilter(subject, filter)) {
-        yield []
-        continue
-      }
-      yield Array.from(entry.keys(), parseAclFieldName)
-        .filter((action) => action !== null)
-        .filter((action) => operation === null || operation === action.operation)
-        .filter((action) => permission === null || permission === action.permission)
-        .map((action) => ({ ...subject, ...action }))
-    }
+    const subject = parseAclEntryName(name)
+    if (subject === null || !matchesFilter(subject, filter)) return []
+    return Array.from(this.#store.entries('rules').get(name)?.keys() ?? [], parseAclFieldName)
+      .filter((action) => action !== null)
+      .filter((action) => operation === null || operation === action.operation)
+      .filter((action) => permission === null || permission === action.permission)
+      .map((action) => ({ ...subject, ...action }))
   }
 
-  /**
-   * Returns the stored ACL entries to scan for a filter: at most one if the filter identifies an entry
-   * exactly, otherwise all.
-   */
-  #candidates(filter: AclBindingFilter): Iterable<[string, SecurityEntry]> {
-    const { types, pattern, name, principal, host } = filter
-    const entries = this.#store.entries('rules')
+  /** Returns the name of the entry that a filter identifies, if any, or null if all entries must be scanned. */
+  #exactNames({ types, pattern, name, principal, host }: AclBindingFilter): string[] | null {
     const [type, ...otherTypes] = types
     if (type === undefined) return []
-    if (otherTypes.length > 0 || pattern === 'any' || pattern === 'match') return entries
-    if (name === null || principal === null || host === null) return entries
-    const entryName = aclEntryName({ type, pattern, principal, host, name })
-    const entry = entries.get(entryName)
-    return entry === undefined ? [] : [[entryName, entry]]
+    if (otherTypes.length > 0 || pattern === 'any' || pattern === 'match') return null
+    if (name === null || principal === null || host === null) return null
+    return [aclEntryName({ type, pattern, principal, host, name })]
   }
 }
 

@@ -1,4 +1,5 @@
 import { once } from 'node:events'
+import { createReadStream, fstatSync } from 'node:fs'
 import { type Environment, systemEnvironment } from '../../../base/environment.ts'
 import { withTimeout } from '../../../base/timing.ts'
 import { EXIT_FAILED } from '../cli-error.ts'
@@ -16,7 +17,7 @@ export interface Io {
   readonly columns: number | null
   readonly stdoutColour: boolean
   readonly stderrColour: boolean
-  /** Writes data to stdout. Resolves when the stream can accept more. */
+  /** Writes data to stdout. Resolves when it is written, and the caller may reuse the buffer. */
   out(data: string | Buffer): Promise<void>
   /** Gives stdout the mode 0600 if it is a file. Throws if that fails. */
   restrictOutput(): void
@@ -36,8 +37,8 @@ export interface Io {
    * clears the line.
    */
   setStatus(line: string): void
-  /** Returns the bytes of stdin. */
-  input(): AsyncIterable<Buffer>
+  /** Returns the bytes of stdin. If stdin is a file, `chunkBytes` is the size of each read. Default: 64 KiB. */
+  input(chunkBytes?: number): AsyncIterable<Buffer>
   /** Whether stdin is a terminal. */
   readonly isInteractive: boolean
   /** Reads one line from the terminal for each prompt, without echoing the input. */
@@ -90,7 +91,10 @@ export function processIo(): Io {
     flushLog: (timeoutMs) => waitForDrain(stderr, timeoutMs),
     stderrColumns: terminalWidth(stderr),
     setStatus,
-    input: () => stdin,
+    input: (highWaterMark) =>
+      highWaterMark && fstatSync(0).isFile()
+        ? createReadStream('', { fd: 0, autoClose: false, highWaterMark })
+        : stdin,
     isInteractive: stdin.isTTY === true,
     promptSecrets: async (prompts) => (await import('./prompt-secrets.ts')).promptSecrets(prompts),
     onInterrupt(callback) {
@@ -144,6 +148,7 @@ function supportsColour(stream: NodeJS.WriteStream, env: NodeJS.ProcessEnv): boo
 
 async function writeAll(stream: NodeJS.WriteStream, data: string | Buffer): Promise<void> {
   if (!stream.write(data)) await once(stream, 'drain')
+  else if (stream.writableLength > 0) await new Promise((resolve) => stream.write('', resolve))
 }
 
 async function waitForDrain(stream: NodeJS.WriteStream, timeoutMs: number): Promise<void> {

@@ -1,8 +1,11 @@
+import { chunksOf } from '../../../base/collections.ts'
 import { stringifyJson } from '../../../base/exact-json.ts'
 import { formatCount } from './format-quantities.ts'
 import type { Io } from './io.ts'
 import { formatJson, type SnakeCaseOnly } from './json-output.ts'
 import { renderTable, type TableColumn } from './table.ts'
+
+const LINES_PER_WRITE = 100
 
 /** A table column together with the function that computes its cells. A missing value is shown as `-`. */
 export interface Column<Item> extends TableColumn {
@@ -63,7 +66,8 @@ export class Output {
     { empty, toJson, columns, hasMore }: ListFormat<Item> & { readonly toJson?: (item: Item) => unknown },
   ): Promise<void> {
     if (this.#isJson)
-      for (const item of items) await this.#io.out(`${stringifyJson(toJson?.(item) ?? item)}\n`)
+      for (const chunk of chunksOf(items, LINES_PER_WRITE))
+        await this.#io.out(chunk.map((item) => `${stringifyJson(toJson?.(item) ?? item)}\n`).join(''))
     else if (items.length > 0) await this.#io.out(this.formatTable(items, columns))
     else if (empty !== undefined) this.#io.log(empty)
     if (hasMore) this.truncated(items.length)
