@@ -8,6 +8,10 @@ export type MemoryLevel = 'budget' | 'user' | 'resource'
 /** The limits of a memory pool. They are read at each allocation, so a config change applies immediately. */
 export interface PoolLimits {
   capacityBytes(): number
+  /** The capacity that a pool which borrows memory could reach if no other pool did. See `MemoryAccount.canGrow`. */
+  ceilingBytes?(): number
+  /** Called after each change of the pool's usage. */
+  onChange?(usedBytes: number): void
   /** The percentage that a user may take of the memory that other users leave free. */
   userPercent(user: string): number
   /** The percentage that a resource may take of the memory that its user's other resources leave free. */
@@ -26,6 +30,8 @@ export const NO_USER = ''
 const GROWTH_FACTOR = 5
 /** If other users' growth has reached the reserve, this part of what remains is still open to new state. */
 const OPEN_RESERVE_SHARE = 1 / 4
+/** The part of a pool that stays closed to accounts which are above their share because the pool has shrunk. */
+const CLOSED_SHARE = 1 / 20
 
 /** Returns the limits of a pool whose size never changes, and whose callers word their own errors. */
 export function fixedLimits(
@@ -86,6 +92,11 @@ export class MemoryPool extends ByteAccount {
     return bytes <= 0 || bytes <= this.freeBytes
   }
 
+  override add(bytes: number): void {
+    super.add(bytes)
+    this.limits.onChange?.(this.usedBytes)
+  }
+
   /**
    * Returns a user's account. Empty accounts are removed from the pool, so keep a reference only while the
    * account holds your bytes.
@@ -123,6 +134,11 @@ export class MemoryAccount extends ByteAccount {
     return this.#resources?.get(name) ?? new MemoryAccount(this.#pool, this.user, this, name)
   }
 
+  /** The accounts of the resources that hold bytes. */
+  get resources(): Iterable<MemoryAccount> {
+    return this.#resources?.values() ?? []
+  }
+
   /** The bytes that are left for new state. Negative if the account is over its limit. */
   get freeBytes(): number {
     const { usedBytes } = this
@@ -137,17 +153,17 @@ export class MemoryAccount extends ByteAccount {
   }
 
   /** The account's share of an otherwise empty pool, including the reserve. */
-  get #bytesMax(): number {
-    return ((this.#parent === null ? this.#pool.capacityBytes : this.#parent.#bytesMax) * this.#percent) / 100
+  #bytesMax(poolBytes: number): number {
+    return ((this.#parent === null ? poolBytes : this.#parent.#bytesMax(poolBytes)) * this.#percent) / 100
   }
 
-  /** The bytes by which existing state may still grow. */
-  get #growthBytes(): number {
-    const pool = this.#pool
-    const leftBytes = this.#parent === null ? pool.capacityBytes - pool.usedBytes : this.#parent.#growthBytes
+  /** The bytes by which existing state may still grow in a pool of this capacity. */
+  #growthBytes(poolBytes: number): number {
+    const leftBytes =
+      this.#parent === null ? poolBytes - this.#pool.usedBytes : this.#parent.#growthBytes(poolBytes)
     const percent = this.#percent
     const share = (GROWTH_FACTOR * percent) / (GROWTH_FACTOR * percent + 100 - percent)
-    return Math.min(this.#bytesMax, (leftBytes + this.usedBytes) * share) - this.usedBytes
+    return Math.min(this.#bytesMax(poolBytes), (leftBytes + this.usedBytes) * share) - this.usedBytes
   }
 
   override fits(bytes: number): boolean {
@@ -157,11 +173,14 @@ export class MemoryAccount extends ByteAccount {
   /**
    * Returns true if existing state may grow by `bytes` during background work, for which a rejection would
    * drop data or stall progress. Such growth may use the pool's reserve and a larger share, but it too leaves
-   * room for other users and resources. A false result counts as a rejection.
+   * room for other users and resources. An account that is above its share only because other pools have borrowed
+   * memory may still grow. A false result counts as a rejection.
    */
   canGrow(bytes: number): boolean {
-    if (bytes <= this.#growthBytes) return true
-    const { limits } = this.#pool
+    const { capacityBytes, usedBytes, limits } = this.#pool
+    if (bytes <= this.#growthBytes(capacityBytes)) return true
+    const isLeft = bytes <= capacityBytes * (1 - CLOSED_SHARE) - usedBytes
+    if (isLeft && bytes <= this.#growthBytes(limits.ceilingBytes?.() ?? 0)) return true
     if (this.#parent === null) limits.reject(this.#pool.fitsLocally(bytes) ? 'user' : 'budget', this.user, '')
     else if (this.#parent.canGrow(bytes)) limits.reject('resource', this.user, this.#resource)
     return false
@@ -173,7 +192,12 @@ export class MemoryAccount extends ByteAccount {
    */
   transferRejection(bytes: number): string | null {
     const { usedBytes } = this.#userAccount
-    if (bytes === 0 || usedBytes === 0 || usedBytes + bytes <= this.#userAccount.#bytesMax) return null
+    if (
+      bytes === 0 ||
+      usedBytes === 0 ||
+      usedBytes + bytes <= this.#userAccount.#bytesMax(this.#pool.capacityBytes)
+    )
+      return null
     return this.#pool.limits.reject('user', this.user, this.#resource)
   }
 

@@ -124,6 +124,11 @@ export class MachineHost<
     for (const [partition, { machine }] of this.#supervisors) if (machine !== null) yield [partition, machine]
   }
 
+  /** Returns true if this broker leads a partition and has loaded its state machine. */
+  isLoaded(partition: number): boolean {
+    return (this.#supervisors.get(partition)?.machine ?? null) !== null
+  }
+
   /** Yields, for each partition that this broker leads, why it rejects requests, or null if it is serving. */
   *rejections(): Iterable<Rejection | null> {
     for (const { rejection } of this.#supervisors.values()) yield rejection

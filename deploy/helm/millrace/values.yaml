@@ -48,7 +48,7 @@ storage:
   # Default: the default storage class.
   className: ""
 
-# If you set config.processes, multiply these values by it.
+# The built-in services can use a quarter of the memory limit. If you set config.processes, multiply these values by it.
 resources:
   requests: { cpu: "1", memory: 1536Mi }
   limits: { memory: 1536Mi }

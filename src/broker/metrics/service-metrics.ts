@@ -8,7 +8,7 @@ import { LIMIT_CONFIGS } from '../../state-machine/service/memory-budget.ts'
 import type { ServiceMetric } from '../../state-machine/service/status/service-metric.ts'
 import type { ServiceStatus } from '../../state-machine/service/status/service-status.ts'
 import type { MetricFamily, MetricSample, Series } from './metric-family.ts'
-import { counterBy, gaugeBy, histogramSamples, metricsPer } from './metric-family.ts'
+import { counterBy, gauge, gaugeBy, histogramSamples, metricsPer } from './metric-family.ts'
 import { OVERFLOW_LABEL } from './topic-metrics.ts'
 
 type ServiceMetricProvider = Pick<ServiceStatus, 'metrics' | 'samples'>
@@ -104,12 +104,20 @@ export function linkServiceMetrics(read: () => readonly LinkServiceStatus[]): Me
 }
 
 /** Returns the metrics for the memory usage and limits of the built-in services. */
-export function serviceMemoryMetrics(services: ReadonlyMap<string, RunningService>): MetricFamily[] {
+export function serviceMemoryMetrics(
+  services: ReadonlyMap<string, RunningService>,
+  budgetBytes: () => number,
+): MetricFamily[] {
   const perPool = metricsPer<MemoryUsage>(['service', 'partition', 'pool'], function* () {
     for (const [service, host] of services)
       for (const usage of host.status.memoryUsage()) yield [service, usage.partition, usage.pool, usage]
   })
   return [
+    gauge(
+      'millrace_service_memory_budget_bytes',
+      'The effective value of service.memory.bytes, which is that of the smallest broker.',
+      budgetBytes,
+    ),
     perPool.gauge(
       'millrace_service_memory_bytes',
       'Estimated memory in use by each partition of a built-in service that this broker leads.',
@@ -117,7 +125,7 @@ export function serviceMemoryMetrics(services: ReadonlyMap<string, RunningServic
     ),
     perPool.gauge(
       'millrace_service_memory_limit_bytes',
-      'Part of service.memory.bytes that each partition of a built-in service may use.',
+      'Memory that each partition of a built-in service may use now. It falls when other partitions borrow memory.',
       ({ capacityBytes }) => capacityBytes,
     ),
     counterBy(

@@ -20,6 +20,9 @@ function validateEntries(text: string): string | null {
     : 'Value must be a list of name:number pairs, with numbers from 1 to 100'
 }
 
+/** The default of `service.memory.bytes` for an embedded broker. In release 0.1, it applied to all brokers. */
+export const SERVICE_MEMORY_FIXED_BYTES = 656 * 1024 * 1024
+
 /** The weight of a service that `service.memory.weights` does not list. */
 export const SERVICE_WEIGHT_DEFAULT = 10
 
@@ -67,8 +70,8 @@ export const serviceOptions = millraceOnly({
     { dynamic: true },
   ),
   'service.memory.bytes': long(
-    '687865856',
-    'Memory for the state of all built-in services (rate limits, counters, schedules, jobs, delayed records, webhooks, locks and Redis keys) on one broker. It is divided between the service partitions of which a broker has a replica, so more brokers add capacity. Use the same value on every broker. When it is used up, new state is rejected; existing state still loads and can be deleted. The default fits a broker with 1 GiB of memory, or 1.5 GiB if the job queues and the Redis keyspace fill up too.',
+    null,
+    'Memory for the state of all built-in services (rate limits, counters, schedules, jobs, delayed records, webhooks, locks and Redis keys) on one broker. Each service has a small guaranteed share, and borrows the rest. The smallest value in a cluster applies to all brokers. When it is used up, new state is rejected; existing state still loads and can be deleted. Default: a quarter of the memory of the host or container, divided by the number of processes, but at most three quarters of the heap limit of Node.js. An embedded broker has 656 MiB.',
     { min: 1_048_576, dynamic: true },
   ),
   'service.partitions': list(
@@ -87,7 +90,7 @@ export const serviceOptions = millraceOnly({
   ),
   'service.memory.weights': list(
     DEFAULT_WEIGHTS.map(({ name, weight }) => `${name}:${weight}`).join(','),
-    `Divides service.memory.bytes between the services, as a list of service:weight with weights from 1 to 100. A service that is not listed has the weight ${SERVICE_WEIGHT_DEFAULT}.`,
+    `The weights of the services' guaranteed shares of service.memory.bytes, as a list of service:weight with weights from 1 to 100. If you set this config, the weights divide all of the memory, and no service borrows. A service that is not listed has the weight ${SERVICE_WEIGHT_DEFAULT}.`,
     { check: validateEntries, dynamic: true },
   ),
   'service.memory.per.user.percent': int(

@@ -68,8 +68,10 @@ import { type LeaderRouting, registerLeaderQuery, type SourceDependencies } from
 import { PausedDefinitionMonitor } from './paused-definition-monitor.ts'
 import { RecordLookup } from './record-lookup.ts'
 import { createSourceFinder, registerSourceQueries } from './remote-input-reads.ts'
-import { createServiceMemoryConfig, watchReplicaCounts } from './service-memory-config.ts'
+import { createServiceMemoryConfig, watchFractions, watchReplicaCounts } from './service-memory-config.ts'
+import type { ReportDependencies } from './service-memory-reports.ts'
 import { BrokerServiceAccess } from './service-topic-authorizer.ts'
+import { SharedServiceMemory } from './shared-service-memory.ts'
 import { SourceReaderManager } from './source-reader-manager.ts'
 import { SourceRetentionGuard } from './source-retention-guard.ts'
 import { TruncatedServiceMonitor } from './truncated-service-monitor.ts'
@@ -95,7 +97,9 @@ interface ErasedInputs {
 }
 
 /** The broker components that the built-in services depend on. */
-interface HostedServicesDependencies extends DeadLetterDependencies {
+interface HostedServicesDependencies
+  extends DeadLetterDependencies,
+    Pick<ReportDependencies, 'member' | 'serviceMemoryBytes'> {
   readonly localTopics: LocalTopics
   readonly security: BrokerSecurity
   readonly effects: EffectWriter
@@ -122,6 +126,8 @@ export class HostedServices implements ServiceHooks {
   readonly relayedRows = { applied: 0, failed: 0 }
   /** Returns the records that erasure requests cover. Null until there is a request. */
   erased: (() => ErasedInputs) | null = null
+  readonly memory: SharedServiceMemory
+  readonly #fractions
   readonly removalGuard: SourceRemovalGuard
   readonly #truncationMonitor: TruncatedServiceMonitor
   readonly owners: OwnerAuthorizer
@@ -164,7 +170,13 @@ export class HostedServices implements ServiceHooks {
     this.owners = new OwnerAuthorizer(dependencies)
     this.pauseMonitor = new PausedDefinitionMonitor(this.owners, environment, logger)
     this.#truncationMonitor = new TruncatedServiceMonitor(this.hosts, options, metadata)
-    const indexBytesMax = () => options.get('service.memory.bytes') * KEY_INDEX_SHARE
+    this.#fractions = watchFractions(
+      services.map(({ name }) => name),
+      options,
+      metadata,
+    )
+    this.memory = new SharedServiceMemory({ ...dependencies, hosts: this.hosts, fractions: this.#fractions })
+    const indexBytesMax = () => this.memory.budget.totalBytes * KEY_INDEX_SHARE
     const queries = registerSourceQueries(dependencies)
     this.#queries = {
       ...queries,
@@ -206,9 +218,15 @@ export class HostedServices implements ServiceHooks {
       for (const host of this.hosts.values()) host.topicDeleted(change.topic.id)
     })
     this.#warnAboutIgnoredPartitionCounts()
-    const names = this.#services.map(({ name }) => name)
     for (const service of this.#services)
-      await this.startService(service, createServiceMemoryConfig(service.name, names, options, metadata))
+      await this.startService(service, {
+        ...createServiceMemoryConfig(options, metadata),
+        totalBytes: () => this.memory.budget.totalBytes,
+        fraction: () => this.#fractions().get(service.name)!,
+        isShared: () => this.memory.budget.isShared,
+        lenderFor: (partition) => this.memory.open(service.name, partition),
+      })
+    this.memory.reports.task.start()
     metadata.subscribe(({ kind }) => {
       if (kind === 'link-configs-changed') void this.#refreshLinks()
     })
@@ -428,6 +446,7 @@ export class HostedServices implements ServiceHooks {
 
   async close(): Promise<void> {
     this.#isClosed = true
+    this.memory.reports.task.close()
     this.owners.close()
     this.pauseMonitor.close()
     this.#deadLetterGuard.close()

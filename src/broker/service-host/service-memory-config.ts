@@ -1,3 +1,4 @@
+import { sumBy } from '../../base/collections.ts'
 import type { MemoryConfig, ReplicaCounts } from '../../state-machine/service/memory-budget.ts'
 import { dynamicOption } from '../metadata/dynamic-option.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
@@ -5,27 +6,29 @@ import { countReplicas } from '../metadata/planning/service-partitions.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { parseNumbersByName, SERVICE_WEIGHT_DEFAULT } from '../options/service-options.ts'
 
-/**
- * Returns a live view of the `service.memory.*` limits for one service. `services` names all hosted services,
- * which divide the memory by weight.
- */
+/** Returns a live view of the `service.memory.*` limits that are the same for all services. */
 export function createServiceMemoryConfig(
-  service: string,
-  services: readonly string[],
   options: BrokerOptions,
   metadata: MetadataNode,
-): MemoryConfig {
+): Omit<MemoryConfig, 'totalBytes' | 'fraction'> {
   return {
-    totalBytes: dynamicOption('service.memory.bytes', options, metadata),
     storageBytes: dynamicOption('service.storage.bytes', options, metadata),
-    fraction: memoize(dynamicOption('service.memory.weights', options, metadata), (entries) => {
-      const weights = parseNumbersByName(entries)
-      const weightOf = (name: string) => weights.get(name) ?? SERVICE_WEIGHT_DEFAULT
-      return weightOf(service) / services.reduce((sum, name) => sum + weightOf(name), 0)
-    }),
     ...createUserShareConfig(options, metadata),
     resourcePercent: dynamicOption('service.memory.per.resource.percent', options, metadata),
   }
+}
+
+/** Returns a live view of the fraction of the budget that `service.memory.weights` gives each service. */
+export function watchFractions(
+  services: readonly string[],
+  options: BrokerOptions,
+  metadata: MetadataNode,
+): () => ReadonlyMap<string, number> {
+  return memoize(dynamicOption('service.memory.weights', options, metadata), (entries) => {
+    const weights = parseNumbersByName(entries)
+    const weightOf = (name: string) => weights.get(name) ?? SERVICE_WEIGHT_DEFAULT
+    return new Map(services.map((name) => [name, weightOf(name) / sumBy(services, weightOf)]))
+  })
 }
 
 /** Returns a live view of the `service.memory.per.user.*` limits, which also divide the group memory. */

@@ -1,5 +1,6 @@
 import type { Capacity } from '../../model/broker/health-report.ts'
 import { dynamicOption } from '../metadata/dynamic-option.ts'
+import { serviceCapacities } from '../service-host/service-capacities.ts'
 import type { BrokerComponents, ResolvedSettings } from './broker-components.ts'
 import type { BrokerHttpServer } from './broker-http-server.ts'
 
@@ -32,6 +33,7 @@ export function* brokerCapacities(
     keyedBatches.keysMax,
     'http.idempotency.keys.max',
   ]
+  yield* serviceCapacities(services)
   for (const [name, { budget }] of services.hosts)
     yield [`idempotency keys of ${name}`, budget.receipts.usageRatio, 1, 'service.memory.bytes']
   const connectionsMax = dynamicOption('max.connections', options, metadata)()

@@ -245,7 +245,7 @@ export class BrokerHttpServer {
       configMetrics(() => components.health.compareConfigs()),
       serviceMetrics(Array.from(services.values(), ({ status }) => status)),
       [pausedDefinitionMetric(() => components.services.pauseMonitor.pausedCounts())],
-      serviceMemoryMetrics(services),
+      serviceMemoryMetrics(services, () => components.services.memory.budget.totalBytes),
       linkServiceMetrics(() => components.services.links?.localStatus() ?? []),
     )
     const { acls, tables, audit } = components.security

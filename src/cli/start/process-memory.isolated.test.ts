@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { BufferPool, TRIM_INTERVAL_MS } from '../../base/buffer-pool.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { freeBuffer } from '../../base/free-buffer.ts'
-import { manageProcessMemory, trimMemory } from './process-memory.ts'
+import { defaultServiceMemoryBytes, manageProcessMemory, trimMemory } from './process-memory.ts'
 
 const MIB = 1024 * 1024
 const hasGlibc = 'glibcVersionRuntime' in (process.report.getReport() as { header: object }).header
@@ -26,3 +26,14 @@ it('drops unused pooled buffers periodically', () => {
   environment.advance(TRIM_INTERVAL_MS)
   expect(pool.idleBytes).toBe(0)
 })
+
+it.each([
+  [1, 512, 259, 128],
+  [1, 8192, 2096, 1572],
+  [4, 8192, 2096, 512],
+])(
+  'gives each of %i processes with %i MiB and a heap of %i MiB a budget of %i MiB',
+  (count, memory, heap, budget) => {
+    expect(defaultServiceMemoryBytes(count, memory * MIB, heap * MIB)).toBe(budget * MIB)
+  },
+)

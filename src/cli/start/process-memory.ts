@@ -1,4 +1,5 @@
 import { createRequire } from 'node:module'
+import { totalmem } from 'node:os'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { BufferPool, TRIM_INTERVAL_MS } from '../../base/buffer-pool.ts'
 import type { Environment } from '../../base/environment.ts'
@@ -11,7 +12,23 @@ const TRIMMED_RSS_BYTES_MIN = 128 * 1024 * 1024
 const SMALL_HEAP_BYTES_MAX = 256 * 1024 * 1024
 const GROWTH_PERCENT_MAX = 200
 
+/** The rest of a machine is for garbage, buffers and the page cache. */
+const SERVICE_MEMORY_SHARE = 1 / 4
+/** Most service state is on the heap, whose limit V8 fixes before a program starts. A full heap ends the process. */
+const SERVICE_HEAP_SHARE = 3 / 4
+
 let mallocTrim: (() => Promise<unknown>) | null | undefined
+
+/** Returns the default of `service.memory.bytes` for one of a machine's broker processes. */
+export function defaultServiceMemoryBytes(
+  processCount: number,
+  memoryBytes = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY),
+  heapBytes = getHeapStatistics().heap_size_limit,
+): number {
+  return Math.floor(
+    Math.min((memoryBytes * SERVICE_MEMORY_SHARE) / processCount, heapBytes * SERVICE_HEAP_SHARE),
+  )
+}
 
 /**
  * Configures the memory management of a process that runs brokers, so that a burst of load has no lasting effect.

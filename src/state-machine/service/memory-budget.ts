@@ -4,7 +4,7 @@ import { ReceiptMemory } from './requests/receipt-memory.ts'
 
 /** The `service.memory.*` configs, as they apply to one service. */
 export interface MemoryConfig {
-  /** The value of `service.memory.bytes`. */
+  /** The effective value of `service.memory.bytes`. */
   totalBytes(): number
   /** The service's fraction of `totalBytes`, from `service.memory.weights`. */
   fraction(): number
@@ -15,7 +15,16 @@ export interface MemoryConfig {
   resourcePercent(): number
   /** The value of `service.storage.bytes`. Default: unlimited. */
   storageBytes?(): number
+  /** Whether the service's pools borrow memory now. Default: each has a fixed slice. */
+  isShared?(): boolean
+  lenderFor?(partition: number): MemoryLender
 }
+
+/** Returns the limits of a pool that borrows memory. `sliceBytes` is what fixed fractions would give the pool. */
+export type MemoryLender = (
+  sliceBytes: () => number,
+  reservePercent: number,
+) => Required<Pick<PoolLimits, 'capacityBytes' | 'ceilingBytes' | 'onChange'>>
 
 /**
  * The percentage of a service's memory budget for each auxiliary pool. The service's own state gets the rest.
@@ -55,6 +64,7 @@ export interface MemoryUsage {
 }
 
 const DEFAULT_SPLIT: MemorySplit = { responses: 15, fences: 2, output: 15, settings: 0, cache: 0 }
+/** The part of a state pool that only the growth of existing state may use. */
 const STATE_RESERVE_PERCENT = 10
 
 /** The name of the broker config behind each kind of memory limit. */
@@ -81,15 +91,16 @@ export interface ReplicaCounts {
 export const ONE_REPLICA = (): ReplicaCounts => ({ perBroker: 1, perHost: 1 })
 
 /**
- * The memory budget of one service on each broker. Every partition gets the same part, whichever broker leads it.
- * The parts of a broker's replicas add up to at most the budget, so it still holds after a failover makes the
- * broker lead them all (ADR 49). When the replicas spread over more brokers, each part grows (ADR 88).
- * Only `receipts` are limited per broker, so a failover can take them above the budget (ADR 118).
+ * The memory of one service on each broker. Fixed fractions give each pool of each partition a slice, such that the
+ * slices of a broker's replicas add up to at most the budget (ADR 88). A `MemoryLender` guarantees a pool a part of
+ * its slice, and lends it more (ADR 49).
  */
 export class MemoryBudget {
   /** The number of allocations that this broker has rejected, by limit. */
   readonly rejections: Record<MemoryLevel, number> = { budget: 0, user: 0, resource: 0 }
-  readonly receipts = new ReceiptMemory(() => this.#replicaCounts().perBroker)
+  readonly receipts = new ReceiptMemory(() =>
+    this.#config.isShared?.() ? null : this.#replicaCounts().perBroker,
+  )
   readonly #service: string
   readonly #replicaCounts: () => ReplicaCounts
   readonly #config: MemoryConfig
@@ -110,14 +121,25 @@ export class MemoryBudget {
   }
 
   /** Creates empty pools for a new state machine instance. They need no cleanup. */
-  open(log: DiskState = { isLowOnSpace: false }): PartitionMemory {
+  open(log: DiskState = { isLowOnSpace: false }, partition = 0): PartitionMemory {
+    const lend = this.#config.lenderFor?.(partition)
+    const open = (name: PoolName, reservePercent = 0) => {
+      const limits = this.#limitsOf(name)
+      const loan = lend?.(limits.capacityBytes, reservePercent)
+      // Buffers and caches fill any capacity, so theirs is fixed. What they hold still counts against the budget.
+      const isFixed = name === 'output' || name === 'cache'
+      return new MemoryPool(
+        { ...limits, ...(loan && isFixed ? { onChange: loan.onChange } : loan) },
+        reservePercent,
+      )
+    }
     return {
-      state: new MemoryPool(this.#limitsOf('state'), STATE_RESERVE_PERCENT),
-      responses: new MemoryPool(this.#limitsOf('responses')),
-      fences: new MemoryPool(this.#limitsOf('fences')),
-      output: new MemoryPool(this.#limitsOf('output')),
-      settings: new MemoryPool(this.#limitsOf('settings')),
-      cache: new MemoryPool(this.#limitsOf('cache')),
+      state: open('state', STATE_RESERVE_PERCENT),
+      responses: open('responses'),
+      fences: open('fences'),
+      output: open('output'),
+      settings: open('settings'),
+      cache: open('cache'),
       disk: new MemoryPool(this.#diskLimits(log), STATE_RESERVE_PERCENT),
     }
   }

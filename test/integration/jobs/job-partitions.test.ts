@@ -1,12 +1,6 @@
 import { expect, it, onTestFinished } from 'vitest'
-import { sumBy } from '../../../src/base/collections.ts'
-import { BrokerOptions } from '../../../src/broker/options/broker-options.ts'
-import { parseNumbersByName } from '../../../src/broker/options/service-options.ts'
-import { jobManifest } from '../../../src/extensions/jobs/manifest.ts'
 import { jobService } from '../../../src/extensions/jobs/service.ts'
-import { JOB_BYTES } from '../../../src/extensions/jobs/state/job-table.ts'
 import { scheduler } from '../../../src/extensions/scheduler/service.ts'
-import { MemoryBudget, ONE_REPLICA } from '../../../src/state-machine/service/memory-budget.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { openApiFetch } from '../../support/clients/openapi-fetch.ts'
 
@@ -105,18 +99,4 @@ it('deletes processed run messages at a size limit, and keeps their runs', async
   expect((await http('POST', 'queues/a/take', { wait_ms: 10_000, max_jobs: 10 })).jobs).toMatchObject([
     { payload: 'kept' },
   ])
-})
-
-it('has the memory for 1,100,000 jobs in one queue by default', () => {
-  const { name, memorySplit } = jobManifest
-  const options = BrokerOptions.from({})
-  const weights = parseNumbersByName(options.get('service.memory.weights'))
-  const config = {
-    totalBytes: () => options.get('service.memory.bytes'),
-    fraction: () => weights.get(name)! / sumBy([...weights.values()], (weight) => weight),
-    userPercent: () => 100,
-    resourcePercent: () => options.get('service.memory.per.resource.percent'),
-  }
-  const { state } = new MemoryBudget(name, ONE_REPLICA, config, memorySplit).open()
-  expect(state.of(null).resource('queue').freeBytes / JOB_BYTES).toBeGreaterThan(1_100_000)
 })

@@ -141,12 +141,12 @@ describe("a caller's key on three brokers", () => {
 })
 
 it('names the limit, at which retries, slots and workers still work', async () => {
-  await start(1, { 'service.memory.bytes': `${8 * 2 ** 20}` })
+  await start(1, { 'service.memory.bytes': `${2 * 2 ** 20}` })
   onTestFinished(() => api.stop())
   await call('PUT queues/mail')
   const jobs = Array.from({ length: 1_000 }, () => ({ payload: 1, deduplication_id: 'same' }))
   const enqueue = (key: string) => call('POST queues/mail/job-batches', { jobs }, key)
-  for (let key = 0; key < 100 && (await enqueue(`${key}`)).status === 200; key++);
+  for (let key = 0; key < 1_000 && (await enqueue(`${key}`)).status === 200; key++);
   expect(await enqueue('new')).toMatchObject({
     status: 503,
     detail: expect.stringContaining('raise service.memory.bytes'),
@@ -160,7 +160,7 @@ it('names the limit, at which retries, slots and workers still work', async () =
 it.each([
   ['jobs', 'queues/mail/jobs', { payload: 1 }],
   ['counters', 'counters/usage', { name: 'acme', by: 100 }],
-])("12,000 keys for %s take under 1.2 percent of a user's default capacity", async (name, path, body) => {
+])("12,000 keys for %s take under 0.2 percent of a user's default capacity", async (name, path, body) => {
   const clone = vi.spyOn(name === 'jobs' ? jobService : counterService, 'clone')
   await start(1)
   onTestFinished(() => api.stop())
@@ -173,5 +173,5 @@ it.each([
     const replies = await Promise.all(Array.from({ length: 200 }, send))
     expect(replies.filter(({ status }) => status !== 200)).toEqual([])
   }
-  expect(await usageRatio(name)).toSatisfy((ratio: number) => ratio > 0.005 && ratio < 0.012)
+  expect(await usageRatio(name)).toSatisfy((ratio: number) => ratio > 0.0001 && ratio < 0.002)
 })

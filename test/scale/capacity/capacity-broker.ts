@@ -5,7 +5,7 @@ import { freePorts } from '../../support/runtime/free-ports.ts'
 import { sized } from '../../support/runtime/test-size.ts'
 
 /** The default of `service.memory.bytes` on a machine with 8 GiB. */
-const BUDGET_BYTES = 2 * 1024 ** 3
+const BUDGET_BYTES = 1572 * 1024 ** 2
 const SIZE_FACTOR = Number(process.env['MILLRACE_CAPACITY_FACTOR'] ?? sized(0.1, 1))
 
 /** How many times a capacity test runs all of its work, after it has filled the service. */

@@ -119,7 +119,8 @@ export class LazyShareState {
   start(): Promise<void> {
     const { services, options, metadata } = this.#dependencies
     return services.startService(this.#service, {
-      ...createServiceMemoryConfig(MANIFEST.name, [MANIFEST.name], options, metadata),
+      ...createServiceMemoryConfig(options, metadata),
+      fraction: () => 1,
       totalBytes: dynamicOption(MEMORY_CONFIG, options, metadata),
     })
   }

@@ -106,7 +106,7 @@ export class ServiceRouter<Command, Event, Reply, Query = never> {
           partition,
           () => new PoisonPills(options.logger, partition),
         )
-        const memory = this.budget.open(log)
+        const memory = this.budget.open(log, partition)
         const { partitionCount } = this
         return new ServiceInstance(options, {
           partition,

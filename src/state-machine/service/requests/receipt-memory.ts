@@ -6,12 +6,12 @@ import type { MemoryAccount, MemoryPool } from '../../../base/memory-pool.ts'
  * keys of one busy counter can thus use more than its own partition's memory (ADR 118).
  */
 export class ReceiptMemory {
-  readonly #replicaCount: () => number
+  readonly #replicaCount: () => number | null
   readonly #pools = new Set<MemoryPool>()
   readonly #bytesByUser = new Map<string, number>()
 
-  /** `replicaCount` returns the number of partitions between which the broker's budget is divided. */
-  constructor(replicaCount = () => 1) {
+  /** `replicaCount` returns the number of fixed slices of the broker's budget, or null if the pools borrow memory. */
+  constructor(replicaCount = (): number | null => 1) {
     this.#replicaCount = replicaCount
   }
 
@@ -35,13 +35,14 @@ export class ReceiptMemory {
 
   detach(pool: MemoryPool): void {
     this.#pools.delete(pool)
+    for (const user of this.#bytesByUser.keys()) this.add(user, 0)
   }
 
   add(user: string, bytes: number): void {
     const totalBytes = (this.#bytesByUser.get(user) ?? 0) + bytes
     if (totalBytes === 0) this.#bytesByUser.delete(user)
     else this.#bytesByUser.set(user, totalBytes)
-    const partBytes = Math.ceil(totalBytes / this.#replicaCount())
+    const partBytes = Math.ceil(totalBytes / (this.#replicaCount() ?? this.#pools.size))
     for (const account of this.#accountsOf(user)) account.add(partBytes - account.usedBytes)
   }
 
