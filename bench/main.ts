@@ -37,6 +37,7 @@ import { limitSuite } from './suites/hardware-ceiling.ts'
 import { jobBacklogSuite, jobsSuite } from './suites/jobs.ts'
 import { keyspaceSuite } from './suites/keyspace.ts'
 import { keyspaceFailoverSuite } from './suites/keyspace-failover.ts'
+import { redisCommandsSuite } from './suites/redis-commands.ts'
 import { latencySuite } from './suites/latency.ts'
 import { linksSuite } from './suites/links.ts'
 import { listsSuite } from './suites/lists.ts'
@@ -92,6 +93,7 @@ const SUITES: readonly Suite[] = [
   countersSuite,
   keyspaceSuite,
   keyspaceFailoverSuite,
+  redisCommandsSuite,
   linksSuite,
   regionsSuite,
   locksSuite,
