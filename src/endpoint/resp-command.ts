@@ -44,8 +44,11 @@ export interface RespCommand {
   readonly arity?: number
   /** The first key, the last key and the step, for COMMAND INFO. Default: derived from `usage`. */
   readonly keyPositions?: readonly [number, number, number]
-  /** Raises the limits of 1,024 arguments and 128 KiB. The handler must then limit its own work. */
-  readonly acceptsLargeInput?: boolean
+  /**
+   * Returns the maximum bytes of one argument and of the command, and the end of the error. This also raises the limit
+   * of 1,024 arguments. The handler must then limit its own work. Default: 64 KiB and 128 KiB.
+   */
+  readonly inputLimits?: () => { readonly value: number; readonly command: number; readonly advice: string }
   /** Exempts the command from load shedding, because pipelined commands would be unsafe without it. */
   readonly isNeverShed?: boolean
   /** The command starts after the connection's earlier commands complete, and later ones wait for it. */

@@ -115,7 +115,7 @@ it.each([
   (error, count, length) => {
     const reader = new CommandReader(
       () => {},
-      (name) => name === 'LARGE',
+      (name) => (name === 'LARGE' ? () => ({ value: 2 ** 20, command: 2 ** 21, advice: '' }) : undefined),
     )
     const args = Array.from({ length: count }, () => 'x'.repeat(length))
     const bytes = encodeArray(['small', ...args])

@@ -1,12 +1,13 @@
 import { readLatin1 } from '../../base/bytes.ts'
-import type { RespCall } from '../../endpoint/resp-command.ts'
+import type { RespCall, RespCommand } from '../../endpoint/resp-command.ts'
 import { ANONYMOUS } from '../../model/security/access-control.ts'
 import { splitInline } from './split-inline.ts'
 
-/** The size limits of a command with `acceptsLargeInput`. `argsMax` includes the command name. */
-const LARGE_INPUT = { argsMax: 16_384, argBytesMax: 1024 * 1024, bytesMax: 2 * 1024 * 1024 }
+/** The arguments of a command with `inputLimits`, including its name. */
+const LARGE_ARGS_MAX = 16_384
 /** The size limits of all other commands. */
 export const SMALL_INPUT = { argsMax: 1_024, argBytesMax: 64 * 1024, bytesMax: 128 * 1024 }
+const SMALL_LIMITS = { value: SMALL_INPUT.argBytesMax, command: SMALL_INPUT.bytesMax, advice: '' }
 /** A greater length prefix is a protocol error. This is the default of `proto-max-bulk-len` in Redis. */
 const LENGTH_MAX = 512 * 1024 * 1024
 const ARG_OVERHEAD_BYTES = 32
@@ -55,11 +56,13 @@ const HTTP_TOKEN = /^(?:POST|PUT|HEAD|OPTIONS|DELETE|PATCH|CONNECT|TRACE|HOST:)$
 export class CommandReader implements RespCall {
   readonly defer: RespCall['defer']
   #bytes: Buffer = Buffer.alloc(0)
-  readonly #starts = new Int32Array(LARGE_INPUT.argsMax)
-  readonly #ends = new Int32Array(LARGE_INPUT.argsMax)
+  readonly #starts = new Int32Array(LARGE_ARGS_MAX)
+  readonly #ends = new Int32Array(LARGE_ARGS_MAX)
   #number = 0
-  #limits = SMALL_INPUT
-  readonly #acceptsLargeInput: (name: string) => boolean
+  #limits: RespCommand['inputLimits']
+  readonly #limitsOf: (name: string) => RespCommand['inputLimits']
+  /** After `READ_INCOMPLETE`, the size of the command up to the end of its incomplete argument, or else 0. */
+  neededBytes = 0
   /** The name as the client sent it. */
   rawName = ''
   /** The name of the last parsed command, in upper case. */
@@ -73,8 +76,8 @@ export class CommandReader implements RespCall {
   /** The authenticated user. The connection sets it before handling each command. */
   principal = ANONYMOUS
 
-  constructor(afterTurn: RespCall['defer'], acceptsLargeInput: (name: string) => boolean = () => false) {
-    this.#acceptsLargeInput = acceptsLargeInput
+  constructor(afterTurn: RespCall['defer'], limitsOf: (name: string) => RespCommand['inputLimits'] = () => undefined) {
+    this.#limitsOf = limitsOf
     this.defer = afterTurn
   }
 
@@ -85,6 +88,7 @@ export class CommandReader implements RespCall {
   read(bytes: Buffer, start: number, end: number): number {
     this.#bytes = bytes
     this.tokenCount = 0
+    this.neededBytes = 0
     if (start >= end) return READ_INCOMPLETE
     return bytes[start] === STAR ? this.#readArray(start, end) : this.#readInline(start, end)
   }
@@ -152,29 +156,35 @@ export class CommandReader implements RespCall {
     if (position < 0) return position
     const count = this.#number
     if (count > LENGTH_MAX) return this.#fail('invalid multibulk length')
-    let limits = SMALL_INPUT
     for (let index = 0; index < count; index++) {
       position = this.#readArgLength(position, end)
       if (position < 0) return position
       const length = this.#number
-      if (length > limits.argBytesMax)
-        return this.#tooLarge(`argument too large: ${length} bytes, but the maximum is ${limits.argBytesMax}`)
       this.#starts[index] = position
       this.#ends[index] = position + length
       position += length + 2
-      if (position - start > limits.bytesMax)
-        return this.#tooLarge(`command too large: the maximum is ${limits.bytesMax} bytes`)
-      if (position > end) return READ_INCOMPLETE
+      if (position - start > SMALL_LIMITS.value && !this.#fits(index, length, position - start)) return READ_TOO_LARGE
+      if (position > end) {
+        this.neededBytes = position - start
+        return READ_INCOMPLETE
+      }
       if (this.#bytes[position - 2] !== CR || this.#bytes[position - 1] !== LF)
         return this.#fail('an argument is longer than its declared length')
       if (index > 0) continue
       this.#readName()
-      limits = this.#limits
-      if (count > limits.argsMax)
-        return this.#tooLarge(`too many arguments: ${count}, but the maximum is ${limits.argsMax}`)
+      const argsMax = this.#limits === undefined ? SMALL_INPUT.argsMax : LARGE_ARGS_MAX
+      if (count > argsMax) return this.#tooLarge(`too many arguments: ${count}, but the maximum is ${argsMax}`)
     }
     this.tokenCount = Math.max(0, count)
     return position
+  }
+
+  /** Checks the size of the argument at `index`, and of the command up to its end. Sets `errorMessage`. */
+  #fits(index: number, argBytes: number, bytes: number): boolean {
+    const { value, command, advice } = (index > 0 && this.#limits?.()) || SMALL_LIMITS
+    if (argBytes > value) this.#tooLarge(`argument too large: ${argBytes} bytes, but the maximum is ${value}${advice}`)
+    else if (bytes > command) this.#tooLarge(`command too large: the maximum is ${command} bytes${advice}`)
+    return argBytes <= value && bytes <= command
   }
 
   /** Sets the name and its limits. Consecutive commands often have the same name, which is then reused. */
@@ -187,7 +197,7 @@ export class CommandReader implements RespCall {
     if (isSame) return
     this.rawName = this.#bytes.latin1Slice(start, start + length)
     this.name = this.rawName.toUpperCase()
-    this.#limits = this.#acceptsLargeInput(this.name) ? LARGE_INPUT : SMALL_INPUT
+    this.#limits = this.#limitsOf(this.name)
   }
 
   #readArgLength(start: number, end: number): number {

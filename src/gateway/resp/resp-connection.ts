@@ -44,9 +44,14 @@ const BLOCKED_INPUT_BYTES_MAX = 8 * 1024 * 1024
 /** The input that is buffered behind a blocking command, even if request memory is short. */
 const WATCHED_INPUT_BYTES_MIN = 16 * 1024
 const LONG_PIPELINE_BYTES = 1024 * 1024
+/** A larger command starts only if this multiple of its size is free. */
+const LARGE_COMMAND_FACTOR = 4
+/** Space for what follows a large argument in the same read. */
+const LARGE_COMMAND_TAIL_BYTES = 64 * 1024
+const MEMORY_RETRY_MS = 10
 /** With less free request memory than this, each connection of a user runs one command at a time. */
 const PIPELINING_FREE_BYTES_MIN = 1024 * 1024
-/** Pushes have no back-pressure, so a client is disconnected if it has this many unsent bytes. */
+/** Pushes have no back-pressure, so a client is disconnected if it has this many unsent bytes, plus two messages. */
 const PUSH_BACKLOG_BYTES_MAX = 8 * 1024 * 1024
 /** Command processing pauses while a connection has more than this many bytes of unsent replies. */
 const UNSENT_BYTES_MAX = 64 * 1024
@@ -119,6 +124,12 @@ export class RespConnection implements RespClient, DirectReader {
   #isDraining = false
   /** Set while a blocking command is incomplete. See `RespPeer.holdInput`. */
   #interrupt: ((isGone: boolean) => void) | null = null
+  /** See `CommandReader.neededBytes`. */
+  #neededBytes = 0
+  /** The size of the commands that the session has queued for a transaction. */
+  #reservedBytes = 0
+  #isWaitingForMemory = false
+  #pushBytesMax = 0
   #skipping: SkipState | null = null
   /** The bytes of unsent replies that are charged to the user's request memory. */
   #chargedBytes = 0
@@ -213,15 +224,19 @@ export class RespConnection implements RespClient, DirectReader {
   push(encoded: string): void {
     if (!this.#isAcceptingCommands) return
     this.#replies.output += encoded
-    if (this.#unsentBytes > PUSH_BACKLOG_BYTES_MAX) this.disconnect('client read its messages too slowly')
+    this.#pushBytesMax = Math.max(this.#pushBytesMax, encoded.length)
+    if (this.#unsentBytes > PUSH_BACKLOG_BYTES_MAX + 2 * this.#pushBytesMax) this.disconnect('client read its messages too slowly')
     else this.#scheduleFlush()
   }
 
   reserve(bytes: number): ErrorReply | null {
-    return this.#slot.reserve(bytes) ? null : respError(`${OUT_OF_MEMORY}; try again`)
+    if (!this.#slot.reserve(bytes)) return respError(`${OUT_OF_MEMORY}; try again`)
+    this.#reservedBytes += bytes
+    return null
   }
 
   release(bytes: number): void {
+    this.#reservedBytes -= bytes
     this.#slot.add(-bytes)
   }
 
@@ -288,7 +303,8 @@ export class RespConnection implements RespClient, DirectReader {
     } else if (writableLength > 0) {
       if (idleMs >= STALL_MS_MAX) this.disconnect('client stopped reading replies')
     } else if (this.#input.length > 0 || this.#skipping !== null) {
-      if (idleMs >= STALL_MS_MAX)
+      if (idleMs >= STALL_MS_MAX && this.#isWaitingForMemory) this.#onMemoryLimit()
+      else if (idleMs >= STALL_MS_MAX)
         this.#endWithError('ERR Protocol error: timed out waiting for the rest of a command')
     } else if (idleMs >= IDLE_MS_MAX && this.session?.isListening !== true) this.destroy()
   }
@@ -360,6 +376,7 @@ export class RespConnection implements RespClient, DirectReader {
       const skipping = this.#skipping
       const next =
         skipping === null ? reader.read(bytes, position, end) : reader.skip(skipping, bytes, position, end)
+      this.#neededBytes = next === READ_INCOMPLETE && skipping === null ? reader.neededBytes : 0
       if (next === READ_INCOMPLETE) return position
       if (next === READ_INVALID) this.#endWithError(`ERR ${reader.errorMessage}`)
       else if (next === READ_TOO_LARGE) this.#rejectOversized(`ERR ${reader.errorMessage}`)
@@ -577,11 +594,35 @@ export class RespConnection implements RespClient, DirectReader {
   }
 
   get #wantsInput(): boolean {
-    if (this.#canProceed) return !this.#hasDeferredInput
+    if (this.#canProceed) return !this.#hasDeferredInput && this.#reserveInput()
     // Only a read reveals that a blocked client has disconnected.
     if (this.#interrupt !== null) return this.#input.length < WATCHED_INPUT_BYTES_MIN || this.#canBufferInput
     if (this.#socketBytes === 0 || this.login.authError !== null) return false
     return this.#canBufferInput && !this.#isBufferingReplies
+  }
+
+  /**
+   * Allocates the buffer for a large command at once, or returns false and tries again later. If the buffers grew in
+   * steps, concurrent commands would all run out of memory.
+   */
+  #reserveInput(): boolean {
+    const needed = this.#neededBytes
+    const isLarge = needed > this.#input.capacity && needed - this.#input.length > LONG_PIPELINE_BYTES
+    if (!isLarge || this.login.authError !== null) return true
+    // A command leaves memory for replies, and for the next command of a transaction that already holds memory.
+    const { usedBytes } = this.#slot.account.memory
+    const isUrgent = this.#reservedBytes > LONG_PIPELINE_BYTES || usedBytes < LONG_PIPELINE_BYTES
+    if ((isUrgent || this.#slot.fits(LARGE_COMMAND_FACTOR * needed)) && this.#input.reserve(needed + LARGE_COMMAND_TAIL_BYTES))
+      return true
+    // With nothing to wait for, the buffer grows until the client gets an error.
+    if (usedBytes < this.#reservedBytes + this.#input.capacity + LONG_PIPELINE_BYTES) return true
+    if (!this.#isWaitingForMemory)
+      this.#context.environment.setTimer(MEMORY_RETRY_MS, () => {
+        this.#isWaitingForMemory = false
+        this.#slot.run(() => this.#flush())
+      })
+    this.#isWaitingForMemory = true
+    return false
   }
 
   get #canBufferInput(): boolean {

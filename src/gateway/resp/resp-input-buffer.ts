@@ -26,21 +26,29 @@ export class RespInputBuffer {
     return this.#bytes!.subarray(this.#start, this.#start + this.#length)
   }
 
+  get capacity(): number {
+    return this.#bytes?.length ?? 0
+  }
+
+  /** Moves the bytes to the start of a buffer that has at least this size. Returns false at the memory limit. */
+  reserve(capacity: number): boolean {
+    const previous = this.#bytes
+    if (capacity > this.capacity) {
+      if (!this.#account.fits(capacity - this.capacity)) return false
+      this.#account.add(capacity - this.capacity)
+      this.#bytes = Buffer.allocUnsafeSlow(capacity)
+    }
+    previous?.copy(this.#bytes!, 0, this.#start, this.#start + this.#length)
+    this.#start = 0
+    return true
+  }
+
   /** Appends a copy of a range of `source`. Returns false if that would exceed the memory limit. */
   append(source: Buffer, start: number, end: number): boolean {
     const length = this.#length + end - start
-    const capacity = this.#bytes?.length ?? 0
-    if (this.#start + length > capacity) {
-      const previous = this.#bytes
-      if (length > capacity) {
-        const newCapacity = Math.max(CAPACITY_MIN, length, capacity + Math.min(capacity, GROWTH_BYTES_MAX))
-        if (!this.#account.fits(newCapacity - capacity)) return false
-        this.#account.add(newCapacity - capacity)
-        this.#bytes = Buffer.allocUnsafeSlow(newCapacity)
-      }
-      previous?.copy(this.#bytes!, 0, this.#start, this.#start + this.#length)
-      this.#start = 0
-    }
+    const { capacity } = this
+    const grown = Math.max(CAPACITY_MIN, length, capacity + Math.min(capacity, GROWTH_BYTES_MAX))
+    if (this.#start + length > capacity && !this.reserve(length > capacity ? grown : capacity)) return false
     source.copy(this.#bytes!, this.#start + this.#length, start, end)
     this.#length = length
     return true

@@ -72,7 +72,7 @@ export class RespListener {
     const table = new RespCommandTable([...commands, ...builtInCommands])
     this.#context = {
       commands: table,
-      reader: new CommandReader(afterTurn, (name) => table.get(name)?.command.acceptsLargeInput === true),
+      reader: new CommandReader(afterTurn, (name) => table.get(name)?.command.inputLimits),
       scratch: Buffer.allocUnsafeSlow(READ_BUFFER_BYTES),
       log: new LogThrottle(logger, environment),
       environment,

@@ -36,7 +36,7 @@ async function openSocket(port: number): Promise<RespSocket> {
 /** Starts a broker, and a listener with its own clock and ACLs. The leader allows everything. */
 async function start(limits: { readonly pendingCommandsMax?: number } = {}) {
   const service = keyspaceService.clone()
-  const broker = await MemoryBroker.start({}, { services: [service] })
+  const broker = await MemoryBroker.start({ 'service.value.bytes.max': '1048576' }, { services: [service] })
   const permissions = new Set([
     'ann read key *',
     'ann write key k',

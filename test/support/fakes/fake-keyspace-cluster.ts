@@ -22,6 +22,8 @@ export class FakeKeyspaceCluster {
   machine!: KeyspaceMachine
   wallStepMs = 0
   featureLevel: number = RELEASE_LEVEL_MAX
+  /** The lowest value of `service.value.bytes.max`, so that tests reach the limits quickly. */
+  valueBytesMax = 1024 * 1024
   isUnused = true
   /** If true, the polls of blocked clients are lost. */
   holdsPolls = false
@@ -49,7 +51,7 @@ export class FakeKeyspaceCluster {
         command.kind === 'lease-poll'
           ? this.#poll(command)
           : (this.faults.shift()?.(command) ?? this.deliver(command)),
-    })
+    }, { featureLevel: () => this.featureLevel, valueBytesMax: () => this.valueBytesMax })
     this.failOver()
   }
 

@@ -4,7 +4,6 @@ import { FakeKeyspaceCluster } from '../../../../test/support/fakes/fake-keyspac
 import { limitedMemory } from '../../../../test/support/fakes/service-memory-budget.ts'
 import { KeyspaceRouter } from '../router/keyspace-router.ts'
 import type { KeyspaceCommand } from '../state/keyspace-command.ts'
-import { COLLECTION_BYTES_MAX } from '../store/limits.ts'
 
 const UNAVAILABLE = { rejected: 'unavailable' } as const
 const NEVER = () => new Promise<never>(() => {})
@@ -281,7 +280,7 @@ describe('no element is lost or repeated', () => {
     const { cluster, client, pass, blockOnLostBroker } = setUp()
     blockOnLostBroker(1, 'blpop q 0')
     await client.send('RPUSH q reserved')
-    await cluster.until(client.send('RPUSH q', 'x'.repeat(COLLECTION_BYTES_MAX)))
+    await cluster.until(client.send('RPUSH q', 'x'.repeat(4 * 1024 * 1024)))
     await pass(6_000)
     expect(await client.exec('LLEN q', 'DEL q')).toBe('*2 :1 :1')
     await pass(6_000)

@@ -10,6 +10,7 @@ import { replyUnwrapper } from '../../../state-machine/service/requests/crud-rou
 import { rejectionMessages } from '../../../state-machine/service/requests/rejection-messages.ts'
 import { callerOf } from '../state/caller.ts'
 import { type Args, type KeyspacePort, MACHINE_KEY } from '../state/keyspace-command.ts'
+import { unpackStrings } from '../state/long-strings.ts'
 import { escapeBytes, escapeStart } from './escaped-text.ts'
 import { type KEY_SCHEMA, PREVIEW_BYTES_MAX, PREVIEW_ELEMENTS_MAX } from './schemas.ts'
 
@@ -23,7 +24,7 @@ const SCANS_MAX = 100
 const LAST_INDEX = `${PREVIEW_ELEMENTS_MAX - 1}`
 /** For each type, the commands that read the size and the elements, without their key. */
 const READ_COMMANDS = {
-  string: [['STRLEN'], ['GET']],
+  string: [['STRLEN'], ['GETRANGE', '0', `${PREVIEW_BYTES_MAX}`]],
   hash: [['HLEN'], ['HGETALL']],
   list: [['LLEN'], ['LRANGE', '0', LAST_INDEX]],
   set: [['SCARD'], ['SMEMBERS']],
@@ -136,7 +137,7 @@ export class KeyBrowser {
           escapeBytes(first.error),
         ),
       )
-    return reply.replies
+    return unpackStrings(reply.replies)
   }
 }
 

@@ -51,11 +51,11 @@ const STATIC_END = 30_272
 const HEAP_START = 4_224_576
 /** The static variable in which `sbrk` stores the end of the heap. */
 const HEAP_END_POINTER = 26_556
-/** The build starts with 16 MiB. A script needs more to read the largest collection. */
-const ADDED_PAGES = 256
-export const HEAP_BYTES_MAX = 28 * 1024 * 1024
+/** The build starts with 16 MiB. A script needs twice the size of a value to receive it. */
+const ADDED_PAGES = 768
+export const HEAP_BYTES_MAX = 60 * 1024 * 1024
 export const OUT_OF_MEMORY =
-  'ERR script exceeded the memory limit of 28 MiB and changed nothing: process less data per call'
+  'ERR script exceeded the memory limit of 60 MiB and changed nothing: process less data per call'
 export const SCRATCH_BYTES = 256
 /** Space for arguments and results of the C API, taken from the top of the C stack. */
 export const SCRATCH = HEAP_START - SCRATCH_BYTES

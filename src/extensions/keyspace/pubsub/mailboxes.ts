@@ -15,6 +15,8 @@ import { BoundedMatcher, PatternIndex } from './patterns.ts'
 /** A hub that has not polled for this long loses its mailbox. */
 const EXPIRY_MS = 5_000
 const MAILBOX_BYTES_MAX = 4 * 1024 * 1024
+/** A longer message counts as `bytes` plus a fraction of its size, so a mailbox holds two of 16 MiB or one of 64 MiB. */
+const LONG_MESSAGE = { bytes: 1024 * 1024, divisor: 32 }
 /** A full mailbox frees this much at once, which amortizes the search for the busiest selectors. */
 const FREED_BYTES_MIN = 512 * 1024
 const DELIVERY_OVERHEAD_BYTES = 128
@@ -164,8 +166,8 @@ class Mailbox {
   add(delivery: Delivery, receiverCount: number): void {
     const [selector] = delivery
     if (this.#overflowed.has(selector)) return
-    const bytes =
-      sumBy(delivery, ({ length }) => length) + DELIVERY_OVERHEAD_BYTES + receiverCount * BYTES_PER_RECEIVER
+    const length = sumBy(delivery, (part) => part.length)
+    const bytes = Math.min(length, LONG_MESSAGE.bytes + length / LONG_MESSAGE.divisor) + DELIVERY_OVERHEAD_BYTES + receiverCount * BYTES_PER_RECEIVER
     this.#bytes += bytes
     addTo(this.#selectorBytes, selector, bytes)
     this.#deliveries.push(delivery)

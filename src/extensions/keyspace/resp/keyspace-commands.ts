@@ -4,6 +4,7 @@ import type { Command } from '../commands/command.ts'
 import { HubPool } from '../pubsub/hub-pool.ts'
 import { KeyspaceRouter } from '../router/keyspace-router.ts'
 import type { KeyspacePort } from '../state/keyspace-command.ts'
+import { sizeLimitsOf } from '../store/limits.ts'
 import { keyspaceInfo } from './keyspace-info.ts'
 import { KeyspaceSession, wordsOf } from './keyspace-session.ts'
 
@@ -25,14 +26,15 @@ function keyspaceCommands(
 ): RespCommand[] {
   const hubs = new HubPool(port)
   const byName = new Map(table.map((command) => [command.name.toUpperCase(), command]))
+  const limits = () => sizeLimitsOf(port.valueBytesMax, port.featureLevel)
   const sessionOf: SessionOf = (peer) => {
-    peer.session ??= new KeyspaceSession(peer, router.connect(), hubs, byName)
+    peer.session ??= new KeyspaceSession(peer, router.connect(), hubs, byName, limits)
     return peer.session as KeyspaceSession
   }
   return [
     ...table
       .filter(({ name }) => !LOCAL_COMMANDS.includes(name))
-      .map((command) => leaderCommand(command, sessionOf)),
+      .map((command) => ({ ...leaderCommand(command, sessionOf), inputLimits: limits })),
     ...transactionCommands(sessionOf),
     ...subscriptionCommands('channel', sessionOf),
     ...subscriptionCommands('pattern', sessionOf),
@@ -50,7 +52,6 @@ function leaderCommand(command: Command<never>, sessionOf: SessionOf): RespComma
     keyPositions: last === 'counted' ? [0, 0, 0] : [keys[0]?.first ?? 0, last, keys[0]?.step ?? 0],
     // The session and the leader check the ACLs.
     requires: 'nothing',
-    acceptsLargeInput: true,
     handle: (call, peer) => sessionOf(peer).run(command, call),
   }
 }

@@ -8,12 +8,11 @@ import type { HubPool } from '../pubsub/hub-pool.ts'
 import { Subscriber } from '../pubsub/subscriber.ts'
 import type { RouterConnection } from '../router/router-connection.ts'
 import { aclNameOf } from '../state/caller.ts'
+import type { SizeLimits } from '../store/limits.ts'
 import type { Args } from '../state/keyspace-command.ts'
 
-const TRANSACTION_BYTES_MAX = 4 * 1024 * 1024
-const TOO_LARGE = respError(
-  `ERR transaction too large: the maximum is ${TRANSACTION_BYTES_MAX} bytes; split it, or use a pipeline without a transaction`,
-)
+/** Celery stores and publishes a result in one transaction. An argument of this size counts only once. */
+const SHARED_ARGUMENT_BYTES_MIN = 1024 * 1024
 /** The session has no work limit, so it leaves the ACL checks of further arguments to the leader. */
 const CHECKED_ARGUMENTS_MAX = 128
 const QUEUED: Reply = { status: 'QUEUED' }
@@ -34,6 +33,8 @@ type LeaderCommands = ReadonlyMap<string, Command<never>>
 interface Transaction {
   readonly commands: Args[]
   bytes: number
+  /** The latest argument that a later command may share. */
+  shared?: string
   /** True if a command could not be queued, so EXEC must run nothing. */
   hasFailed: boolean
 }
@@ -44,9 +45,11 @@ export class KeyspaceSession implements RespSession {
   readonly #peer: RespPeer
   readonly #connection: RouterConnection
   readonly #commands: LeaderCommands
+  readonly #limits: () => SizeLimits
   #transaction: Transaction | null = null
 
-  constructor(peer: RespPeer, connection: RouterConnection, hubs: HubPool, commands: LeaderCommands) {
+  constructor(peer: RespPeer, connection: RouterConnection, hubs: HubPool, commands: LeaderCommands, limits: () => SizeLimits) {
+    this.#limits = limits
     this.subscriber = new Subscriber(hubs, peer)
     this.#peer = peer
     this.#connection = connection
@@ -157,10 +160,20 @@ export class KeyspaceSession implements RespSession {
     const denial = this.#checkAccess(command, args)
     if (denial !== null) return denial
     if (transaction.hasFailed) return null
-    const error =
-      transaction.bytes + call.size > TRANSACTION_BYTES_MAX ? TOO_LARGE : this.#peer.reserve(call.size)
+    let { size } = call
+    const last = args.at(-1)!
+    if (last === transaction.shared) {
+      args[args.length - 1] = transaction.shared
+      size -= last.length
+    } else if (last.length > SHARED_ARGUMENT_BYTES_MIN) transaction.shared = last
+    const { collection: bytesMax, advice } = this.#limits()
+    if (transaction.bytes + size > bytesMax)
+      return respError(
+        `ERR transaction too large: the maximum is ${bytesMax} bytes${advice}, or use a pipeline without a transaction`,
+      )
+    const error = this.#peer.reserve(size)
     if (error !== null) return error
-    transaction.bytes += call.size
+    transaction.bytes += size
     transaction.commands.push(args)
     return null
   }

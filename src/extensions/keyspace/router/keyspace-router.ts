@@ -12,6 +12,8 @@ import {
   MACHINE_KEY,
   type Pipeline,
 } from '../state/keyspace-command.ts'
+import { packStrings, unpackStrings } from '../state/long-strings.ts'
+import { LARGE_VALUE_LEVEL } from '../store/limits.ts'
 import { packBatch } from '../state/packed-batch.ts'
 import { readEmptyKeyspace } from '../state/read-empty-keyspace.ts'
 import { BATCH_REQUESTS_MAX, type Identity, Lane, RequestScheduler } from './request-scheduler.ts'
@@ -141,6 +143,12 @@ export class KeyspaceRouter {
     return result
   }
 
+  async #forward(batch: Batch) {
+    const port = this.#port
+    const packed = port.featureLevel < LARGE_VALUE_LEVEL ? packBatch(batch) : packStrings(packBatch(batch))
+    return unpackStrings(await withTimeout(port.environment!, ATTEMPT_MS, port.submit(MACHINE_KEY, packed), TIMED_OUT))
+  }
+
   async #send(pipelines: readonly Pipeline[]): Promise<BatchResult | Failure> {
     const port = this.#port
     const environment = port.environment!
@@ -154,11 +162,10 @@ export class KeyspaceRouter {
         sequence,
         followsFailure: this.#followsFailure,
         leaderId,
+        valueBytesMax: port.valueBytesMax,
         pipelines,
       }
-      const result = await (port.isLeaderFor(MACHINE_KEY)
-        ? port.submit(MACHINE_KEY, batch)
-        : withTimeout(environment, ATTEMPT_MS, port.submit(MACHINE_KEY, packBatch(batch)), TIMED_OUT))
+      const result = await (port.isLeaderFor(MACHINE_KEY) ? port.submit(MACHINE_KEY, batch) : this.#forward(batch))
       this.#followsFailure = isRejected(result)
       if (isRejected(result)) {
         const isLasting = result.rejected === 'truncated' || result.rejected === 'write-fenced'

@@ -48,6 +48,8 @@ export interface Batch {
   readonly followsFailure: boolean
   /** If set, any other leader runs nothing, so that the sender can load its scripts first. */
   readonly leaderId: string | null
+  /** The sender's `service.value.bytes.max`. Brokers of earlier releases omit it. */
+  readonly valueBytesMax?: number
   readonly pipelines: readonly Pipeline[]
 }
 

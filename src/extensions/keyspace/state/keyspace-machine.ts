@@ -1,5 +1,5 @@
 import { setNewest, sumBy } from '../../../base/collections.ts'
-import { type ByteString, encodeReply, type Reply } from '../../../endpoint/resp-reply.ts'
+import { type ByteString, encodeReply, type Reply, textOf } from '../../../endpoint/resp-reply.ts'
 import { DEFAULT_CHECKPOINT_SIZES } from '../../../state-machine/rolling-checkpoint.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
 import {
@@ -16,12 +16,15 @@ import { isLeaseCommand } from '../blocking/messages.ts'
 import { Waiters } from '../blocking/waiters.ts'
 import { findCommand } from '../commands/command-table.ts'
 import { KEYSPACE_METRICS } from '../keyspace-metrics.ts'
-import { LimitError } from '../limit-error.ts'
 import { findScriptCommand } from '../lua/script-commands.ts'
 import type { Scripting } from '../lua/scripting.ts'
 import { Mailboxes } from '../pubsub/mailboxes.ts'
 import { isPubSubCommand, type PubSubCommand } from '../pubsub/messages.ts'
 import { KeyStore } from '../store/key-store.ts'
+import { CAPACITY_WARNING_USAGE, checkLimit, ELEMENTS_MAX, KEYS_MAX, LARGE_VALUE_LEVEL, sizeLimitsOf } from '../store/limits.ts'
+import { packStrings, unpackStrings } from './long-strings.ts'
+import { type ResourceCondition, type ResourceWarning } from '../../../model/broker/health-report.ts'
+import { VALUE_BYTES_CEILING } from '../../../model/broker/large-values.ts'
 import { aclState } from './caller.ts'
 import { KeyspaceClock } from './keyspace-clock.ts'
 import {
@@ -47,9 +50,7 @@ type KeyspaceDecision = ServiceDecision<KeyspaceCommand, KeyspaceEvent, Keyspace
 /** A batch starts no further request after this much work (about 4 ms), or these bytes of changes and replies. */
 const BATCH_WORK_MAX = 4_000
 const BATCH_BYTES_MAX = 1024 * 1024
-/** The largest collection fits, with its scores. */
-const REPLY_BYTES_MAX = 8 * 1024 * 1024
-/** A message between brokers holds 16 MiB, and encodes replies in UTF-8, which doubles each byte above 127. */
+/** Below release level 2, a message between brokers holds 16 MiB, and encodes replies in UTF-8. */
 const FORWARDED_REPLY_BYTES_MAX = 12 * 1024 * 1024
 /** Each start of a broker adds a sender. The receipt of the sender that has been idle longest is dropped. */
 const RECEIPTS_MAX = 256
@@ -67,6 +68,12 @@ const CLOCK_INTERVAL_MS_MAX = 60_000
 /** A user's HTTP requests share one position in the queue for turns. */
 const HTTP_SENDER = 'http'
 const INTERNAL_ERROR = "-ERR internal error (see the leader's log): the command was not run\r\n"
+const ALMOST_FULL: ResourceCondition = {
+  kind: 'redis-key-almost-full',
+  type: 'key',
+  label: 'Redis collections or databases that are almost full',
+  nextStep: `Delete data, or split it. A collection holds ${ELEMENTS_MAX} elements, and a database ${KEYS_MAX} keys. For more bytes in a collection, raise service.value.bytes.max.`,
+}
 
 /** The state that a broker keeps when its state machine is rebuilt from the log. */
 export class BrokerState {
@@ -104,6 +111,8 @@ export class KeyspaceMachine
   readonly #receipts = new Map<string, BatchReceipt>()
   #clock!: KeyspaceClock
   #leaderId = ''
+  /** From the latest batch. Until then, only stored values can move. */
+  #valueBytesMax = VALUE_BYTES_CEILING
   #isTicking = false
   #lastWriteMs = 0
   #lastLoggedMs = 0
@@ -138,8 +147,16 @@ export class KeyspaceMachine
   }
 
   decide(command: KeyspaceCommand, requestId: number, context: Context): KeyspaceDecision {
-    if (isPubSubCommand(command)) return this.mailboxes.decide(command, requestId)
-    return this.#withWaiters(this.#decideOnKeys(command, requestId, context))
+    if ('valueBytesMax' in command) this.#valueBytesMax = command.valueBytesMax ?? this.#valueBytesMax
+    this.store.featureLevel = context.featureLevel
+    this.store.limits = sizeLimitsOf(this.#valueBytesMax, context.featureLevel)
+    const decision: KeyspaceDecision = isPubSubCommand(command)
+      ? this.mailboxes.decide(command, requestId)
+      : this.#withWaiters(this.#decideOnKeys(command, requestId, context))
+    if (decision.replies === undefined || context.featureLevel < LARGE_VALUE_LEVEL) return decision
+    // Only an unpacked batch is certain to come from this broker.
+    const isLocal = (id: number) => command.kind === 'batch' && id === requestId
+    return { ...decision, replies: decision.replies.map((each) => (isLocal(each.requestId) ? each : packStrings(each))) }
   }
 
   #decideOnKeys(
@@ -163,10 +180,9 @@ export class KeyspaceMachine
     }
     if (aclState(context) === 'stale') return replyWith(requestId, { rejected: 'unavailable' })
     this.store.seed(context)
-    this.store.featureLevel = context.featureLevel
     const runner = new RequestRunner(this, this.#clock, context)
     if (command.kind === 'batch') return this.#decideBatch(command, requestId, runner)
-    if (command.kind === 'packed-batch') return this.#decideBatch(unpackBatch(command), requestId, runner)
+    if (command.kind === 'packed-batch') return this.#decideBatch(unpackBatch(unpackStrings(command)), requestId, runner)
     const reply = this.#runCall(command, runner)
     return { ...replyWith(requestId, reply, this.#takeChanges()), timers: this.#timersAfter(runner) }
   }
@@ -212,6 +228,12 @@ export class KeyspaceMachine
       subscriptions: this.mailboxes.subscriptionCount,
     }
     return [{ labels: {}, value: values[field] }]
+  }
+
+  *healthWarnings(): Iterable<ResourceWarning> {
+    for (const key of this.store.crowdedKeys()) yield { condition: ALMOST_FULL, name: textOf(key) }
+    for (const [index, { keyCount }] of this.store.databases.entries())
+      if (keyCount >= CAPACITY_WARNING_USAGE * KEYS_MAX) yield { condition: ALMOST_FULL, name: `database ${index}` }
   }
 
   apply(event: KeyspaceEvent): void {
@@ -273,7 +295,7 @@ export class KeyspaceMachine
       const startWork = runner.work
       const startBytes = replyBytes + this.store.pendingBytes
       const encoded: ByteString[] = []
-      const encode = (reply: Reply) => encodeWithinLimit(reply, isResp3)
+      const encode = (reply: Reply) => encodeWithinLimit(reply, isResp3, this.store)
       runner.setCaller(caller, database)
       const position = replies.length
       const hasTurn = time.hasTurn(sender, caller.name, runner.nowMs)
@@ -378,14 +400,12 @@ function likelyKeysOf({ pipelines }: Batch): ByteString[] {
   return keys
 }
 
-function encodeWithinLimit(reply: Reply, isResp3: boolean): ByteString {
+function encodeWithinLimit(reply: Reply, isResp3: boolean, store: KeyStore): ByteString {
   const encoded = encodeReply(reply, isResp3)
-  const { length } = encoded
-  const isForwardable =
-    2 * length <= FORWARDED_REPLY_BYTES_MAX ||
-    (length <= REPLY_BYTES_MAX && Buffer.byteLength(encoded) <= FORWARDED_REPLY_BYTES_MAX)
-  if (isForwardable) return encoded
-  throw new LimitError(
-    `ERR the reply has ${length} bytes, and the limit is ${REPLY_BYTES_MAX}, or ${FORWARDED_REPLY_BYTES_MAX / 2} for binary data: nothing was changed, read less data at once`,
-  )
+  const isUtf8 = store.featureLevel < LARGE_VALUE_LEVEL && 2 * encoded.length > FORWARDED_REPLY_BYTES_MAX
+  // A stored string stays readable if the limit is lowered.
+  if (typeof reply !== 'string') store.checkSize('the reply', encoded.length, 'reply')
+  if (isUtf8)
+    checkLimit('the reply', Buffer.byteLength(encoded), 'bytes in UTF-8', FORWARDED_REPLY_BYTES_MAX, store.limits.advice)
+  return encoded
 }

@@ -4,7 +4,7 @@ import { limitedMemory } from '../../../../test/support/fakes/service-memory-bud
 import { MemoryPool } from '../../../base/memory-pool.ts'
 import { LimitError } from '../limit-error.ts'
 import { KeyStore, NO_DEADLINE } from './key-store.ts'
-import { ELEMENTS_MAX, KEY_BYTES_MAX, STRING_BYTES_MAX } from './limits.ts'
+import { ELEMENTS_MAX, KEY_BYTES_MAX } from './limits.ts'
 import { Hash, type Value } from './values.ts'
 
 /** A store that keeps its events in `log`. */
@@ -388,7 +388,7 @@ describe('expiry', () => {
 })
 
 describe('limits', () => {
-  const large = 'x'.repeat(STRING_BYTES_MAX)
+  const large = 'x'.repeat(new KeyStore().limits.value)
 
   it.each<[string, (store: KeyStore) => unknown]>([
     ['key would have 4097 bytes', (store) => store.rename('a', 'k'.repeat(KEY_BYTES_MAX + 1))],
@@ -410,6 +410,16 @@ describe('limits', () => {
     expect(store.run(() => write(store))).toContain(message)
     expect(contentsOf(store)).toEqual(before)
     expect(store.log).toHaveLength(1)
+  })
+
+  it('lists a collection while it is almost full', () => {
+    const store = new LoggedStore()
+    store.run(() => store.splice('queue', 0, 0, Array(0.8 * ELEMENTS_MAX - 1).fill('')))
+    expect([...store.crowdedKeys()]).toEqual([])
+    store.run(() => store.splice('queue', 0, 0, ['new']))
+    expect([...store.crowdedKeys()]).toEqual(['queue'])
+    store.run(() => store.splice('queue', 0, 1))
+    expect([...store.crowdedKeys()]).toEqual([])
   })
 
   it('lets a transaction push to a full list and then trim it', () => {

@@ -6,16 +6,17 @@ import type { HashSecret } from '../../../base/rate/key-hash.ts'
 import { DATABASE_COUNT } from '../../../endpoint/resp-database.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { LimitError, type WorkMeter } from '../limit-error.ts'
+import { qualifiedKey } from './byte-strings.ts'
 import { EntryTable } from './entry-table.ts'
 import {
-  COLLECTION_BYTES_MAX,
+  CAPACITY_WARNING_USAGE,
   checkLimit,
   ELEMENTS_MAX,
   KEY_BYTES_MAX,
   KEYS_MAX,
   LARGE_VALUE_LEVEL,
-  STRING_BYTES_MAX,
-  TRANSACTION_BYTES_MAX,
+  type SizeLimits,
+  sizeLimitsOf,
 } from './limits.ts'
 import { type EncodedEntry, type Entry, memoryBytesOf, NO_DEADLINE } from './record-slabs.ts'
 import { CHUNK_LENGTH_MAX } from './sequence.ts'
@@ -79,7 +80,7 @@ const SET_EDIT_MEMBERS_MAX = 1_000
 export class KeyStore {
   /** The release level of the cluster, which decides what the events may hold. */
   featureLevel = 1
-  valueBytesMax = STRING_BYTES_MAX
+  limits: SizeLimits = sizeLimitsOf(0, this.featureLevel)
   readonly #memory: MemoryPool
   readonly #listener: ChangeListener | undefined
   readonly #event = new EventWriter()
@@ -98,6 +99,8 @@ export class KeyStore {
   #bytesSinceStep = 0
   /** Set if a request saw a key expire. The clock is then logged even after a rollback. */
   #mustLogClock = false
+  /** The `qualifiedKey` of each collection that has grown close to a limit. */
+  readonly #crowded = new Set<ByteString>()
   // The current transaction.
   #user = NO_USER
   #meter: WorkMeter | undefined
@@ -152,6 +155,20 @@ export class KeyStore {
   /** The size of the changes that `takeEvent` would return. */
   get pendingBytes(): number {
     return this.#event.length
+  }
+
+  /** Throws a LimitError if `bytes` exceeds one of the `limits`. */
+  checkSize(subject: string, bytes: number, limit: Exclude<keyof SizeLimits, 'advice'>): void {
+    checkLimit(subject, bytes, 'bytes', this.limits[limit], this.limits.advice)
+  }
+
+  /** Yields the keys of the collections that have grown close to a limit under this leader, and still are. */
+  *crowdedKeys(): Generator<ByteString> {
+    for (const name of this.#crowded) {
+      const value = this.#tables[name.charCodeAt(0)]!.get(name.slice(1))?.value
+      if (typeof value === 'object' && this.#usageOf(value) >= CAPACITY_WARNING_USAGE) yield name.slice(1)
+      else this.#crowded.delete(name)
+    }
   }
 
   /** Chooses the secret that prevents hash flooding, unless the log has one. Call it before the first event. */
@@ -269,7 +286,7 @@ export class KeyStore {
 
   /** Replaces a key of any type, including its deadline. */
   setString(key: ByteString, value: ByteString, deadlineMs = NO_DEADLINE): void {
-    checkLimit('the string', value.length, 'bytes', STRING_BYTES_MAX)
+    this.checkSize('the string', value.length, 'value')
     const previous = this.#find(key)
     // A string that more than doubles is mostly the writer's data, and counts as a new key.
     const keepsOwner =
@@ -290,7 +307,7 @@ export class KeyStore {
       this.setString(key, edited, previous?.deadlineMs)
       return
     }
-    checkLimit('the string', value.length - deleteCount + text.length, 'bytes', STRING_BYTES_MAX)
+    this.checkSize('the string', value.length - deleteCount + text.length, 'value')
     this.#trackOwner(previous.owner)
     this.#event.spliceString(key, start, deleteCount, text)
     const undo = this.#table.spliceString(key, start, deleteCount, text)
@@ -552,10 +569,14 @@ export class KeyStore {
     this.#meter = undefined
   }
 
+  #usageOf({ size, dataBytes }: Collection): number {
+    return Math.max(size / ELEMENTS_MAX, dataBytes / this.limits.collection)
+  }
+
   #checkCollections(): void {
     for (const { size, dataBytes } of this.#oversized) {
       checkLimit('the collection', size, 'elements', ELEMENTS_MAX)
-      checkLimit('the collection', dataBytes, 'bytes', COLLECTION_BYTES_MAX)
+      this.checkSize('the collection', dataBytes, 'collection')
     }
   }
 
@@ -658,8 +679,9 @@ export class KeyStore {
       undo()
       this.#table.charge(owner, -addedBytes)
     })
-    if (addedBytes > 0 && (value.size > ELEMENTS_MAX || value.dataBytes > COLLECTION_BYTES_MAX))
-      this.#oversized.add(value)
+    const usage = addedBytes > 0 ? this.#usageOf(value) : 0
+    if (usage > 1) this.#oversized.add(value)
+    if (usage >= CAPACITY_WARNING_USAGE && value.size > 1) this.#crowded.add(qualifiedKey(this.database, key))
     if (value.size === 0) this.#remove(key)
   }
 
@@ -690,12 +712,7 @@ export class KeyStore {
     if (this.#changes.length === 0) this.#changes = [change]
     else this.#changes.push(change)
     this.#meter?.spend(work)
-    checkLimit(
-      'the writes of the request',
-      this.#event.length - this.#committedBytes,
-      'bytes',
-      TRANSACTION_BYTES_MAX,
-    )
+    this.checkSize('the writes of the request', this.#event.length - this.#committedBytes, 'writes')
   }
 }
 

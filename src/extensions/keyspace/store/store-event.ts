@@ -47,6 +47,8 @@ function hasDeadlineField(code: number): boolean {
 }
 
 const BUFFER_BYTES_MIN = 64 * 1024
+/** An event of this size keeps the writer's buffer, instead of being copied. */
+const HANDED_OVER_BYTES_MIN = 2 * 1024 * 1024
 
 /** Packs changes of the store into one event. */
 export class EventWriter {
@@ -72,11 +74,13 @@ export class EventWriter {
 
   /** Returns the event and starts the next one. */
   take(clockMs: number, secret: HashSecret): Buffer {
-    const event = Buffer.from(this.#buffer.subarray(0, this.#position))
+    const isLarge = this.#position >= HANDED_OVER_BYTES_MIN
+    const written = this.#buffer.subarray(0, this.#position)
+    const event = isLarge ? written : Buffer.from(written)
     event.writeDoubleBE(clockMs, 0)
     event.writeInt32BE(secret.low, 8)
     event.writeInt32BE(secret.high, 12)
-    if (this.#buffer.length > 4 * Math.max(BUFFER_BYTES_MIN, event.length))
+    if (isLarge || this.#buffer.length > 4 * Math.max(BUFFER_BYTES_MIN, event.length))
       this.#buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES_MIN)
     this.truncate(0)
     return event
