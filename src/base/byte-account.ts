@@ -4,7 +4,7 @@
  * `ByteBudget`, an account has no wait queue: the caller rejects what does not fit.
  */
 export class ByteAccount {
-  readonly #capacityBytes: number
+  #capacityBytes: number
   readonly #parent: ByteAccount | null
   readonly #guaranteedBytes: number
   #usedBytes = 0
@@ -41,6 +41,13 @@ export class ByteAccount {
     return (
       this.#parent === null || this.#usedBytes + bytes <= this.#guaranteedBytes || this.#parent.fits(bytes)
     )
+  }
+
+  /** Raises the capacity to at least `bytes`, and that of the parent to twice as much. */
+  raiseCapacity(bytes: number): void {
+    if (bytes <= this.#capacityBytes) return
+    this.#parent?.raiseCapacity(2 * bytes)
+    this.#capacityBytes = bytes
   }
 
   /** Records allocated bytes, or freed bytes if negative. Does not enforce the capacity. */

@@ -42,7 +42,13 @@ async function expectStored(redis: Redis): Promise<void> {
 it('carries values of 16 MiB through forwarding, pub/sub, a failover and a backup', TIMEOUT, async () => {
   const directory = testDirectory()
   const ports = await freePorts(12)
-  const hosts = [0, 4, 8].map((at) => ({ host: HOST, port: ports[at]!, peerPort: ports[at + 1]!, httpPort: ports[at + 2]!, respPort: ports[at + 3]! }))
+  const hosts = [0, 4, 8].map((at) => ({
+    host: HOST,
+    port: ports[at]!,
+    peerPort: ports[at + 1]!,
+    httpPort: ports[at + 2]!,
+    respPort: ports[at + 3]!,
+  }))
   const cluster = new BrokerCluster({ directory, hosts, settings: SETTINGS })
   onTestFinished(() => cluster.killAll())
   await cluster.startAll()
@@ -56,7 +62,10 @@ it('carries values of 16 MiB through forwarding, pub/sub, a failover and a backu
 
   await subscriber.subscribe('result')
   const message = once(subscriber, 'messageBuffer')
-  expect(await redis.multi().setex('result', 3_600, VALUE).publish('result', VALUE).exec()).toEqual([[null, 'OK'], [null, 1]])
+  expect(await redis.multi().setex('result', 3_600, VALUE).publish('result', VALUE).exec()).toEqual([
+    [null, 'OK'],
+    [null, 1],
+  ])
   expectValue((await message)[1])
   const popped = connect(reading!.respPort).blpopBuffer('queue', 60)
   await redis.rpush('queue', VALUE)
@@ -69,8 +78,10 @@ it('carries values of 16 MiB through forwarding, pub/sub, a failover and a backu
   await redis.sadd('set', VALUE)
   await redis.zadd('zset', 1, VALUE)
   await expect(redis.append('appended', 'x')).rejects.toThrow('raise service.value.bytes.max')
-  await expect(redis.set('k', Buffer.alloc(VALUE.length + 1))).rejects.toThrow('raise service.value.bytes.max')
-  const preview = await fetch(`http://${HOST}:${reading!.httpPort}/v1/keyspace/keys/hash`)
+  await expect(redis.set('k', Buffer.alloc(VALUE.length + 1))).rejects.toThrow(
+    'raise service.value.bytes.max',
+  )
+  const preview = await fetch(`http://${HOST}:${reading!.httpPort}/v1/keyspace/key?name=hash`)
   expect(await preview.json()).toMatchObject({ size: 1, truncated: true })
 
   await cluster.kill(leader + 1)
@@ -78,11 +89,22 @@ it('carries values of 16 MiB through forwarding, pub/sub, a failover and a backu
   await expectStored(redis)
   await cluster.start(leader + 1)
   const repository = join(directory, 'repository')
-  await millrace('backup', 'create', repository, '--bootstrap', `${HOST}:${writing!.port}`, '--http', `${HOST}:${writing!.httpPort}`)
+  await millrace(
+    'backup',
+    'create',
+    repository,
+    '--bootstrap',
+    `${HOST}:${writing!.port}`,
+    '--http',
+    `${HOST}:${writing!.httpPort}`,
+  )
   await cluster.killAll()
   const dataDirectory = join(directory, 'restored')
   await millrace('backup', 'restore', repository, '--data', dataDirectory)
-  const restored = await startBroker({ dataDirectory, settings: { ...SETTINGS, 'resp.listener': `${HOST}:${ports[3]}` } })
+  const restored = await startBroker({
+    dataDirectory,
+    settings: { ...SETTINGS, 'resp.listener': `${HOST}:${ports[3]}` },
+  })
   onTestFinished(() => restored.kill())
   await expectStored(connect(ports[3]!))
 })
@@ -90,14 +112,27 @@ it('carries values of 16 MiB through forwarding, pub/sub, a failover and a backu
 it.each([
   [16, 8],
   [64, 2],
-])('lets workers that store results of %i MiB at the same time wait for request memory', TIMEOUT, async (mib, workerCount) => {
-  const [port] = await freePorts(1)
-  const value = Buffer.alloc(mib * 1024 * 1024, 'result')
-  const settings = { ...SETTINGS, 'resp.listener': `${HOST}:${port}`, 'service.value.bytes.max': `${value.length}` }
-  const broker = await startBroker({ settings })
-  onTestFinished(async () => void (await broker.stop()))
-  const store = () => connect(port!).multi().setex('result', 3_600, value).publish('result', value).exec()
-  const replies = await Promise.all(Array.from({ length: workerCount }, store))
-  expect(replies).toEqual(Array(workerCount).fill([[null, 'OK'], [null, 0]]))
-  expectValue(await connect(port!).getBuffer('result'), value)
-})
+])(
+  'lets workers that store results of %i MiB at the same time wait for request memory',
+  TIMEOUT,
+  async (mib, workerCount) => {
+    const [port] = await freePorts(1)
+    const value = Buffer.alloc(mib * 1024 * 1024, 'result')
+    const settings = {
+      ...SETTINGS,
+      'resp.listener': `${HOST}:${port}`,
+      'service.value.bytes.max': `${value.length}`,
+    }
+    const broker = await startBroker({ settings })
+    onTestFinished(async () => void (await broker.stop()))
+    const store = () => connect(port!).multi().setex('result', 3_600, value).publish('result', value).exec()
+    const replies = await Promise.all(Array.from({ length: workerCount }, store))
+    expect(replies).toEqual(
+      Array(workerCount).fill([
+        [null, 'OK'],
+        [null, 0],
+      ]),
+    )
+    expectValue(await connect(port!).getBuffer('result'), value)
+  },
+)

@@ -76,7 +76,10 @@ export class CommandReader implements RespCall {
   /** The authenticated user. The connection sets it before handling each command. */
   principal = ANONYMOUS
 
-  constructor(afterTurn: RespCall['defer'], limitsOf: (name: string) => RespCommand['inputLimits'] = () => undefined) {
+  constructor(
+    afterTurn: RespCall['defer'],
+    limitsOf: (name: string) => RespCommand['inputLimits'] = () => undefined,
+  ) {
     this.#limitsOf = limitsOf
     this.defer = afterTurn
   }
@@ -163,7 +166,8 @@ export class CommandReader implements RespCall {
       this.#starts[index] = position
       this.#ends[index] = position + length
       position += length + 2
-      if (position - start > SMALL_LIMITS.value && !this.#fits(index, length, position - start)) return READ_TOO_LARGE
+      if (position - start > SMALL_LIMITS.value && !this.#fits(index, length, position - start))
+        return READ_TOO_LARGE
       if (position > end) {
         this.neededBytes = position - start
         return READ_INCOMPLETE
@@ -173,7 +177,8 @@ export class CommandReader implements RespCall {
       if (index > 0) continue
       this.#readName()
       const argsMax = this.#limits === undefined ? SMALL_INPUT.argsMax : LARGE_ARGS_MAX
-      if (count > argsMax) return this.#tooLarge(`too many arguments: ${count}, but the maximum is ${argsMax}`)
+      if (count > argsMax)
+        return this.#tooLarge(`too many arguments: ${count}, but the maximum is ${argsMax}`)
     }
     this.tokenCount = Math.max(0, count)
     return position
@@ -182,7 +187,8 @@ export class CommandReader implements RespCall {
   /** Checks the size of the argument at `index`, and of the command up to its end. Sets `errorMessage`. */
   #fits(index: number, argBytes: number, bytes: number): boolean {
     const { value, command, advice } = (index > 0 && this.#limits?.()) || SMALL_LIMITS
-    if (argBytes > value) this.#tooLarge(`argument too large: ${argBytes} bytes, but the maximum is ${value}${advice}`)
+    if (argBytes > value)
+      this.#tooLarge(`argument too large: ${argBytes} bytes, but the maximum is ${value}${advice}`)
     else if (bytes > command) this.#tooLarge(`command too large: the maximum is ${command} bytes${advice}`)
     return argBytes <= value && bytes <= command
   }

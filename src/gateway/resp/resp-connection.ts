@@ -44,7 +44,9 @@ const BLOCKED_INPUT_BYTES_MAX = 8 * 1024 * 1024
 /** The input that is buffered behind a blocking command, even if request memory is short. */
 const WATCHED_INPUT_BYTES_MIN = 16 * 1024
 const LONG_PIPELINE_BYTES = 1024 * 1024
-/** A larger command starts only if this multiple of its size is free. */
+/** A user's request memory holds `count` commands or replies of more than `bytesMin`. */
+const LARGE_VALUE = { bytesMin: 8 * 1024 * 1024, count: 6 }
+/** A large command starts only if this multiple of its size is free. */
 const LARGE_COMMAND_FACTOR = 4
 /** Space for what follows a large argument in the same read. */
 const LARGE_COMMAND_TAIL_BYTES = 64 * 1024
@@ -224,8 +226,10 @@ export class RespConnection implements RespClient, DirectReader {
   push(encoded: string): void {
     if (!this.#isAcceptingCommands) return
     this.#replies.output += encoded
+    this.#allowLarge(encoded.length)
     this.#pushBytesMax = Math.max(this.#pushBytesMax, encoded.length)
-    if (this.#unsentBytes > PUSH_BACKLOG_BYTES_MAX + 2 * this.#pushBytesMax) this.disconnect('client read its messages too slowly')
+    if (this.#unsentBytes > PUSH_BACKLOG_BYTES_MAX + 2 * this.#pushBytesMax)
+      this.disconnect('client read its messages too slowly')
     else this.#scheduleFlush()
   }
 
@@ -480,6 +484,7 @@ export class RespConnection implements RespClient, DirectReader {
     return (encoded) => {
       // The client gets the error first. After a silent close, it would resend a command that may have been applied.
       if (this.#context.isolation?.isIsolated && encoded.startsWith('-')) this.quit()
+      this.#allowLarge(encoded.length)
       this.#replies.complete(pending, this.#isClosed ? '' : encoded)
       this.#scheduleFlush()
       if (pending.completedCount < pending.commandCount) return
@@ -609,10 +614,14 @@ export class RespConnection implements RespClient, DirectReader {
     const needed = this.#neededBytes
     const isLarge = needed > this.#input.capacity && needed - this.#input.length > LONG_PIPELINE_BYTES
     if (!isLarge || this.login.authError !== null) return true
+    this.#allowLarge(needed)
     // A command leaves memory for replies, and for the next command of a transaction that already holds memory.
     const { usedBytes } = this.#slot.account.memory
     const isUrgent = this.#reservedBytes > LONG_PIPELINE_BYTES || usedBytes < LONG_PIPELINE_BYTES
-    if ((isUrgent || this.#slot.fits(LARGE_COMMAND_FACTOR * needed)) && this.#input.reserve(needed + LARGE_COMMAND_TAIL_BYTES))
+    if (
+      (isUrgent || this.#slot.fits(LARGE_COMMAND_FACTOR * needed)) &&
+      this.#input.reserve(needed + LARGE_COMMAND_TAIL_BYTES)
+    )
       return true
     // With nothing to wait for, the buffer grows until the client gets an error.
     if (usedBytes < this.#reservedBytes + this.#input.capacity + LONG_PIPELINE_BYTES) return true
@@ -623,6 +632,11 @@ export class RespConnection implements RespClient, DirectReader {
       })
     this.#isWaitingForMemory = true
     return false
+  }
+
+  /** Lets the request memory follow `service.value.bytes.max`, but only for users of large values. */
+  #allowLarge(bytes: number): void {
+    if (bytes > LARGE_VALUE.bytesMin) this.#slot.account.memory.raiseCapacity(LARGE_VALUE.count * bytes)
   }
 
   get #canBufferInput(): boolean {

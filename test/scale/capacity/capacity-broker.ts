@@ -23,9 +23,13 @@ export function failsIn(cycle: number, item: number): boolean {
 }
 
 /** Starts a broker process with a `scaled` memory budget and otherwise default settings. It stops with the test. */
-export async function startCapacityBroker(settings: Readonly<Record<string, string>> = {}) {
+export async function startCapacityBroker(
+  settings: Readonly<Record<string, string>> = {},
+  dataDirectory?: string,
+) {
   const [httpPort, respPort] = await freePorts(2)
   const broker = await startBroker({
+    ...(dataDirectory !== undefined && { dataDirectory }),
     settings: {
       'http.listener': `127.0.0.1:${httpPort}`,
       'resp.listener': `127.0.0.1:${respPort}`,

@@ -31,9 +31,17 @@ async function start(dataDirectory: string) {
     redis,
     keyCount: async () => (await scrape()).value('millrace_keyspace_keys'),
     /** Sends a command for each of `count` tasks, and checks its reply. */
-    async forTasks(first: number, count: number, commandOf: (task: number) => string[], replyOf: (task: number) => string) {
+    async forTasks(
+      first: number,
+      count: number,
+      commandOf: (task: number) => string[],
+      replyOf: (task: number) => string,
+    ) {
       for (let done = 0; done < count; done += PIPELINE_LENGTH) {
-        const tasks = Array.from({ length: Math.min(PIPELINE_LENGTH, count - done) }, (_, index) => first + done + index)
+        const tasks = Array.from(
+          { length: Math.min(PIPELINE_LENGTH, count - done) },
+          (_, index) => first + done + index,
+        )
         const replies = await redis.pipeline(tasks.map(commandOf))
         expect(replies.find(({ text }, index) => text !== replyOf(tasks[index]!))).toBeUndefined()
       }
@@ -41,24 +49,43 @@ async function start(dataDirectory: string) {
   }
 }
 
-it('holds 2 million Celery results through turnover and a crash', { timeout: CAPACITY_TIMEOUT_MS }, async ({ annotate }) => {
+it('holds 2 million Celery results through turnover and a crash', { timeout: CAPACITY_TIMEOUT_MS }, async ({
+  annotate,
+}) => {
   const directory = testDirectory()
   const { broker, forTasks, keyCount } = await start(directory)
   const store = (first: number, count: number) =>
-    forTasks(first, count, (task) => ['SETEX', keyOf(task), RESULT_EXPIRES_S, resultOf(task)], () => 'OK')
+    forTasks(
+      first,
+      count,
+      (task) => ['SETEX', keyOf(task), RESULT_EXPIRES_S, resultOf(task)],
+      () => 'OK',
+    )
   await store(0, RESULT_COUNT)
   for (let cycle = 0; cycle < CYCLE_COUNT; cycle++) {
     const oldest = cycle * TURNOVER_COUNT
     await store(oldest + RESULT_COUNT, TURNOVER_COUNT)
     // No client reads these keys again, so the broker must find them.
-    await forTasks(oldest, TURNOVER_COUNT, (task) => ['PEXPIRE', keyOf(task), '1000'], () => '1')
+    await forTasks(
+      oldest,
+      TURNOVER_COUNT,
+      (task) => ['PEXPIRE', keyOf(task), '1000'],
+      () => '1',
+    )
     await expect.poll(keyCount, { timeout: 120_000, interval: 200 }).toBe(RESULT_COUNT)
   }
   await broker.kill()
   const startMs = performance.now()
   const restarted = await start(directory)
   // A command waits only 10 s for the keyspace to load.
-  await expect.poll(async () => (await restarted.redis.call('DBSIZE')).text, { timeout: 120_000 }).toBe(`${RESULT_COUNT}`)
+  await expect
+    .poll(async () => (await restarted.redis.call('DBSIZE')).text, { timeout: 120_000 })
+    .toBe(`${RESULT_COUNT}`)
   await annotate(`the restart took ${Math.round(performance.now() - startMs)} ms`)
-  await restarted.forTasks(CYCLE_COUNT * TURNOVER_COUNT, RESULT_COUNT, (task) => ['GET', keyOf(task)], resultOf)
+  await restarted.forTasks(
+    CYCLE_COUNT * TURNOVER_COUNT,
+    RESULT_COUNT,
+    (task) => ['GET', keyOf(task)],
+    resultOf,
+  )
 })

@@ -42,16 +42,19 @@ export class FakeKeyspaceCluster {
 
   constructor(memory = unlimitedMemory) {
     this.#memory = memory
-    this.port.attach({
-      environment: this.environment,
-      isUnused: async () => this.isUnused,
-      isLeaderFor: () => false,
-      query: async () => ({ rejected: 'unavailable' }),
-      submit: async (_key, command) =>
-        command.kind === 'lease-poll'
-          ? this.#poll(command)
-          : (this.faults.shift()?.(command) ?? this.deliver(command)),
-    }, { featureLevel: () => this.featureLevel, valueBytesMax: () => this.valueBytesMax })
+    this.port.attach(
+      {
+        environment: this.environment,
+        isUnused: async () => this.isUnused,
+        isLeaderFor: () => false,
+        query: async () => ({ rejected: 'unavailable' }),
+        submit: async (_key, command) =>
+          command.kind === 'lease-poll'
+            ? this.#poll(command)
+            : (this.faults.shift()?.(command) ?? this.deliver(command)),
+      },
+      { featureLevel: () => this.featureLevel, valueBytesMax: () => this.valueBytesMax },
+    )
     this.failOver()
   }
 

@@ -303,6 +303,8 @@ describe('the cost of a command', () => {
     ['rpush', 'lpos k missing maxlen 10'],
     ['rpush', 'linsert k after 0 new'],
     ['sadd', 'sscan k 0'],
+    ['sadd', 'sintercard 2 k k limit 10'],
+    ['hset', 'rename k other'],
     ['hset', 'hscan k 0'],
     ['zadd', 'zscan k 0'],
     ['pfadd', 'pfadd k 0'],

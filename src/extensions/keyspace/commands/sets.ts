@@ -136,11 +136,15 @@ function randomMembers(args: Arguments, context: CommandContext): Reply {
   return args.length === 2 ? (members[0] ?? null) : members
 }
 
-function intersection(sets: UnorderedSet[], context: CommandContext): ByteString[] {
+function intersection(sets: UnorderedSet[], context: CommandContext, limit = Infinity): ByteString[] {
   const [smallest, ...others] = sets.sort((a, b) => a.size - b.size)
-  return membersOf(smallest!, context).filter((member) =>
-    others.every((set) => contains(set, member, context)),
-  )
+  const members: ByteString[] = []
+  for (let index = 0; index < smallest!.size && members.length < limit; index++) {
+    context.spend(1 / 8)
+    const member = smallest!.at(index)
+    if (others.every((set) => contains(set, member, context))) members.push(member)
+  }
+  return members
 }
 
 function difference([first, ...others]: UnorderedSet[], context: CommandContext): ByteString[] {
@@ -180,6 +184,5 @@ function countIntersection(args: Arguments, context: CommandContext): Reply {
     if (keyword(args[index]) !== 'limit' || index + 1 === args.length) throw SYNTAX_ERROR
     limit = toCount(args[index + 1]!, "ERR LIMIT can't be negative")
   }
-  const { length } = intersection(setsOf(args.slice(2, keysEnd), context), context)
-  return Math.min(length, limit || length)
+  return intersection(setsOf(args.slice(2, keysEnd), context), context, limit || Infinity).length
 }

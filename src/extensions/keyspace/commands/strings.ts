@@ -1,6 +1,5 @@
 import { type ByteString, OK, type Reply } from '../../../endpoint/resp-reply.ts'
 import { NO_DEADLINE } from '../store/key-store.ts'
-import { checkLimit } from '../store/limits.ts'
 import { arityError, keyword, NOT_A_FLOAT, OVERFLOW, SYNTAX_ERROR, toInteger } from './arguments.ts'
 import {
   type Arguments,
@@ -185,7 +184,7 @@ function setRange(args: Arguments, context: CommandContext): Reply {
   const length = get(args, context)?.length ?? 0
   if (args[3] === '') return length
   const end = offset + args[3]!.length
-  checkLimit('the string', end, 'bytes', context.store.valueBytesMax)
+  context.store.checkSize('the string', end, 'value')
   const start = Math.min(offset, length)
   context.store.spliceString(
     args[1]!,

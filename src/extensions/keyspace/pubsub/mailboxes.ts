@@ -167,7 +167,10 @@ class Mailbox {
     const [selector] = delivery
     if (this.#overflowed.has(selector)) return
     const length = sumBy(delivery, (part) => part.length)
-    const bytes = Math.min(length, LONG_MESSAGE.bytes + length / LONG_MESSAGE.divisor) + DELIVERY_OVERHEAD_BYTES + receiverCount * BYTES_PER_RECEIVER
+    const bytes =
+      Math.min(length, LONG_MESSAGE.bytes + length / LONG_MESSAGE.divisor) +
+      DELIVERY_OVERHEAD_BYTES +
+      receiverCount * BYTES_PER_RECEIVER
     this.#bytes += bytes
     addTo(this.#selectorBytes, selector, bytes)
     this.#deliveries.push(delivery)

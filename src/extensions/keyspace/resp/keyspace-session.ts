@@ -8,8 +8,8 @@ import type { HubPool } from '../pubsub/hub-pool.ts'
 import { Subscriber } from '../pubsub/subscriber.ts'
 import type { RouterConnection } from '../router/router-connection.ts'
 import { aclNameOf } from '../state/caller.ts'
-import type { SizeLimits } from '../store/limits.ts'
 import type { Args } from '../state/keyspace-command.ts'
+import type { SizeLimits } from '../store/limits.ts'
 
 /** Celery stores and publishes a result in one transaction. An argument of this size counts only once. */
 const SHARED_ARGUMENT_BYTES_MIN = 1024 * 1024
@@ -48,7 +48,13 @@ export class KeyspaceSession implements RespSession {
   readonly #limits: () => SizeLimits
   #transaction: Transaction | null = null
 
-  constructor(peer: RespPeer, connection: RouterConnection, hubs: HubPool, commands: LeaderCommands, limits: () => SizeLimits) {
+  constructor(
+    peer: RespPeer,
+    connection: RouterConnection,
+    hubs: HubPool,
+    commands: LeaderCommands,
+    limits: () => SizeLimits,
+  ) {
     this.#limits = limits
     this.subscriber = new Subscriber(hubs, peer)
     this.#peer = peer

@@ -168,8 +168,8 @@ describe('fairness', () => {
     expect(await held).toBe(':2')
   })
 
-  it.each(['GET large', 'APPEND large x'])(
-    'throttles a pipeline of %s, which fills whole batches',
+  it.each(['GET large', `SET large ${'x'.repeat(600_000)}`])(
+    'throttles a pipeline that fills whole batches (%#)',
     async (line) => {
       const { cluster, client, other } = setUp()
       await other.send('SET large', 'x'.repeat(600_000))

@@ -13,9 +13,9 @@ import {
   type Pipeline,
 } from '../state/keyspace-command.ts'
 import { packStrings, unpackStrings } from '../state/long-strings.ts'
-import { LARGE_VALUE_LEVEL } from '../store/limits.ts'
 import { packBatch } from '../state/packed-batch.ts'
 import { readEmptyKeyspace } from '../state/read-empty-keyspace.ts'
+import { LARGE_VALUE_LEVEL } from '../store/limits.ts'
 import { BATCH_REQUESTS_MAX, type Identity, Lane, RequestScheduler } from './request-scheduler.ts'
 import { RouterConnection } from './router-connection.ts'
 import { ScriptSources } from './script-sources.ts'
@@ -146,7 +146,9 @@ export class KeyspaceRouter {
   async #forward(batch: Batch) {
     const port = this.#port
     const packed = port.featureLevel < LARGE_VALUE_LEVEL ? packBatch(batch) : packStrings(packBatch(batch))
-    return unpackStrings(await withTimeout(port.environment!, ATTEMPT_MS, port.submit(MACHINE_KEY, packed), TIMED_OUT))
+    return unpackStrings(
+      await withTimeout(port.environment!, ATTEMPT_MS, port.submit(MACHINE_KEY, packed), TIMED_OUT),
+    )
   }
 
   async #send(pipelines: readonly Pipeline[]): Promise<BatchResult | Failure> {
@@ -165,7 +167,9 @@ export class KeyspaceRouter {
         valueBytesMax: port.valueBytesMax,
         pipelines,
       }
-      const result = await (port.isLeaderFor(MACHINE_KEY) ? port.submit(MACHINE_KEY, batch) : this.#forward(batch))
+      const result = await (port.isLeaderFor(MACHINE_KEY)
+        ? port.submit(MACHINE_KEY, batch)
+        : this.#forward(batch))
       this.#followsFailure = isRejected(result)
       if (isRejected(result)) {
         const isLasting = result.rejected === 'truncated' || result.rejected === 'write-fenced'

@@ -101,10 +101,11 @@ describe('transactions', () => {
   })
 
   it.each([
-    ['x', 17],
-    ['\xff', 13],
-  ])('changes nothing if the replies exceed the limit (%j)', async (byte, count) => {
+    ['x', 17, 2],
+    ['\xff', 13, 1],
+  ])('changes nothing if the replies exceed the limit (%j)', async (byte, count, featureLevel) => {
     const { cluster, client } = setUp()
+    cluster.featureLevel = featureLevel
     await client.send('SET large', byte.repeat(500_000))
     const reply = await client.exec('SET a 1', ...Array(count).fill('GET large'))
     expect(reply.slice(0, 100)).toMatch(/^-ERR the reply .*limit/)

@@ -1,5 +1,7 @@
 import { setNewest, sumBy } from '../../../base/collections.ts'
 import { type ByteString, encodeReply, type Reply, textOf } from '../../../endpoint/resp-reply.ts'
+import { CAPACITY_WARNING_USAGE, type ResourceCondition, type ResourceWarning } from '../../../model/broker/health-report.ts'
+import { VALUE_BYTES_CEILING } from '../../../model/broker/large-values.ts'
 import { DEFAULT_CHECKPOINT_SIZES } from '../../../state-machine/rolling-checkpoint.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
 import {
@@ -21,10 +23,13 @@ import type { Scripting } from '../lua/scripting.ts'
 import { Mailboxes } from '../pubsub/mailboxes.ts'
 import { isPubSubCommand, type PubSubCommand } from '../pubsub/messages.ts'
 import { KeyStore } from '../store/key-store.ts'
-import { CAPACITY_WARNING_USAGE, checkLimit, ELEMENTS_MAX, KEYS_MAX, LARGE_VALUE_LEVEL, sizeLimitsOf } from '../store/limits.ts'
-import { packStrings, unpackStrings } from './long-strings.ts'
-import { type ResourceCondition, type ResourceWarning } from '../../../model/broker/health-report.ts'
-import { VALUE_BYTES_CEILING } from '../../../model/broker/large-values.ts'
+import {
+  checkLimit,
+  ELEMENTS_MAX,
+  KEYS_MAX,
+  LARGE_VALUE_LEVEL,
+  sizeLimitsOf,
+} from '../store/limits.ts'
 import { aclState } from './caller.ts'
 import { KeyspaceClock } from './keyspace-clock.ts'
 import {
@@ -40,6 +45,7 @@ import {
 } from './keyspace-command.ts'
 import type { BatchReceipt, KeyspaceEvent } from './keyspace-event.ts'
 import { LeaderTime } from './leader-time.ts'
+import { packStrings, unpackStrings } from './long-strings.ts'
 import { unpackBatch } from './packed-batch.ts'
 import { type KeyspaceState, RequestRunner } from './request-runner.ts'
 import { Watches } from './watches.ts'
@@ -156,7 +162,10 @@ export class KeyspaceMachine
     if (decision.replies === undefined || context.featureLevel < LARGE_VALUE_LEVEL) return decision
     // Only an unpacked batch is certain to come from this broker.
     const isLocal = (id: number) => command.kind === 'batch' && id === requestId
-    return { ...decision, replies: decision.replies.map((each) => (isLocal(each.requestId) ? each : packStrings(each))) }
+    return {
+      ...decision,
+      replies: decision.replies.map((each) => (isLocal(each.requestId) ? each : packStrings(each))),
+    }
   }
 
   #decideOnKeys(
@@ -182,7 +191,8 @@ export class KeyspaceMachine
     this.store.seed(context)
     const runner = new RequestRunner(this, this.#clock, context)
     if (command.kind === 'batch') return this.#decideBatch(command, requestId, runner)
-    if (command.kind === 'packed-batch') return this.#decideBatch(unpackBatch(unpackStrings(command)), requestId, runner)
+    if (command.kind === 'packed-batch')
+      return this.#decideBatch(unpackBatch(unpackStrings(command)), requestId, runner)
     const reply = this.#runCall(command, runner)
     return { ...replyWith(requestId, reply, this.#takeChanges()), timers: this.#timersAfter(runner) }
   }
@@ -233,7 +243,8 @@ export class KeyspaceMachine
   *healthWarnings(): Iterable<ResourceWarning> {
     for (const key of this.store.crowdedKeys()) yield { condition: ALMOST_FULL, name: textOf(key) }
     for (const [index, { keyCount }] of this.store.databases.entries())
-      if (keyCount >= CAPACITY_WARNING_USAGE * KEYS_MAX) yield { condition: ALMOST_FULL, name: `database ${index}` }
+      if (keyCount >= CAPACITY_WARNING_USAGE * KEYS_MAX)
+        yield { condition: ALMOST_FULL, name: `database ${index}` }
   }
 
   apply(event: KeyspaceEvent): void {
@@ -406,6 +417,12 @@ function encodeWithinLimit(reply: Reply, isResp3: boolean, store: KeyStore): Byt
   // A stored string stays readable if the limit is lowered.
   if (typeof reply !== 'string') store.checkSize('the reply', encoded.length, 'reply')
   if (isUtf8)
-    checkLimit('the reply', Buffer.byteLength(encoded), 'bytes in UTF-8', FORWARDED_REPLY_BYTES_MAX, store.limits.advice)
+    checkLimit(
+      'the reply',
+      Buffer.byteLength(encoded),
+      'bytes in UTF-8',
+      FORWARDED_REPLY_BYTES_MAX,
+      store.limits.advice,
+    )
   return encoded
 }

@@ -38,9 +38,18 @@ it('keeps the limit and the message format of older brokers below release level 
 
 it('sends a long string as a Buffer, and only once if it repeats', () => {
   const long = VALUE.slice(0, 100_000)
-  const message = { commands: [['setex', long], ['publish', long]], other: `${long}x`, watch: null }
+  const message = {
+    commands: [
+      ['setex', long],
+      ['publish', long],
+    ],
+    other: `${long}x`,
+    watch: null,
+  }
   const packed = packStrings(message)
-  expect([...packed.commands.flat(), packed.other].map(({ length }) => length)).toEqual([5, 100_000, 7, 0, 100_001])
+  expect([...packed.commands.flat(), packed.other].map(({ length }) => length)).toEqual([
+    5, 100_000, 7, 0, 100_001,
+  ])
   expect(Buffer.isBuffer(packed.other)).toBe(true)
   expect(unpackStrings(packed)).toEqual(message)
 })

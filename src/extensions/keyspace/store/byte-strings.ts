@@ -1,7 +1,16 @@
+import { unsharedCopy } from '../../../base/bytes.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
 
 /** Below this length, a loop is faster than a call into Node.js. */
 const NATIVE_WRITE_LENGTH_MIN = 24
+
+/** A string of this length has its own memory, because the parsers create it from a Buffer. */
+export const UNSHARED_LENGTH_MIN = 2 * 1024 * 1024
+
+/** Like `unsharedCopy`, but saves the copy of a large value. */
+export function storedCopy(text: ByteString): ByteString {
+  return text.length < UNSHARED_LENGTH_MIN ? unsharedCopy(text) : text
+}
 
 /** Copies `text` into `buffer`, which must have space for it. */
 export function writeByteString(buffer: Buffer, position: number, text: ByteString): void {

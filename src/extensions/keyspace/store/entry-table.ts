@@ -150,7 +150,7 @@ export class EntryTable {
       return () => this.set(key, entry, true)
     }
     const end = start + deleteCount
-    this.set(key, { value: value.slice(0, start) + text + value.slice(end), deadlineMs, owner })
+    this.set(key, { value: unsharedCopy(value.slice(0, start) + text + value.slice(end)), deadlineMs, owner }, true)
     return this.spliceString.bind(this, key, start, text.length, unsharedCopy(value.slice(start, end)))
   }
 

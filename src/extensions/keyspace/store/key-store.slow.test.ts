@@ -209,6 +209,17 @@ it.each([1, 2, 3])('matches a model through rollbacks, expiry and rolling checkp
   expect([store.keyCount, chargesOf(memory)]).toEqual([0, {}])
 })
 
+it('replays the renaming of a collection from any event before a checkpoint', () => {
+  const store = new LoggedStore()
+  store.run(() => [store.splice('a', 0, 0, names('item', 1_000)), store.setField('c', 'replaced', '1')])
+  store.run(() => store.splice('b', 0, 0, ['replaced']))
+  store.run(() => [store.rename('a', 'b'), store.rename('b', 'c'), store.splice('c', 0, 1)])
+  expect(store.log.at(-1)!.length).toBeLessThan(100)
+  expect(contentsOf(replay(store.log))).toEqual(contentsOf(store))
+  const log = [...store.log, ...store.checkpoint()]
+  for (const start of [1, 2]) expect(contentsOf(replay(log.slice(start)))).toEqual(contentsOf(store))
+})
+
 it('keeps databases apart through rollbacks, a flush and a rolling checkpoint', () => {
   const store = new LoggedStore()
   const inDatabase = (database: number, body: () => unknown, options = {}) => {

@@ -1,15 +1,14 @@
 import { assert } from '../../../base/assert.ts'
-import { unsharedCopy } from '../../../base/bytes.ts'
 import { getOrCreate, sumBy } from '../../../base/collections.ts'
 import { MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
 import type { HashSecret } from '../../../base/rate/key-hash.ts'
 import { DATABASE_COUNT } from '../../../endpoint/resp-database.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
+import { CAPACITY_WARNING_USAGE } from '../../../model/broker/health-report.ts'
 import { LimitError, type WorkMeter } from '../limit-error.ts'
-import { qualifiedKey } from './byte-strings.ts'
+import { qualifiedKey, storedCopy } from './byte-strings.ts'
 import { EntryTable } from './entry-table.ts'
 import {
-  CAPACITY_WARNING_USAGE,
   checkLimit,
   ELEMENTS_MAX,
   KEY_BYTES_MAX,
@@ -93,6 +92,8 @@ export class KeyStore {
   #sweepStart = 0
   /** After one complete checkpoint, no key is missing, and a replay skips further checkpoints. */
   #appliedCheckpoint: 'none' | 'started' | 'complete' = 'none'
+  /** The checkpoints that have started, but not ended. */
+  #checkpointCount = 0
   #clockMs = 0
   #expiredCount = 0
   /** The bytes of changes that were logged since the last step of a checkpoint. */
@@ -281,7 +282,7 @@ export class KeyStore {
       spend(workOf(key))
       keys.push(key)
     })
-    return keys.filter((key) => this.has(key))
+    return this.#table.expiringCount === 0 ? keys : keys.filter((key) => this.has(key))
   }
 
   /** Replaces a key of any type, including its deadline. */
@@ -337,11 +338,13 @@ export class KeyStore {
     const { database } = this
     const entry = this.#find(from)
     if (entry === undefined || (from === to && database === toDatabase)) return
-    this.#remove(from)
+    // A checkpoint in progress may have passed `to`, but not `from`. A replay then needs the whole value.
+    const isByReference = this.#checkpointCount === 0 && this.featureLevel >= LARGE_VALUE_LEVEL
     this.select(toDatabase)
     // The previous owner may have no permission to delete the new key.
-    this.#put(to, { ...entry, owner: this.#user })
+    this.#put(to, { ...entry, owner: this.#user }, isByReference ? qualifiedKey(database, from) : undefined)
     this.select(database)
+    this.#remove(from)
   }
 
   /** Deletes all keys of the selected database, in time that does not depend on their number. */
@@ -357,7 +360,7 @@ export class KeyStore {
   setField(key: ByteString, field: ByteString, value: ByteString): boolean {
     const entry = this.#open(key, Hash)
     const bytesBefore = entry.value.memoryBytes
-    const previous = entry.value.set(unsharedCopy(field), unsharedCopy(value))
+    const previous = entry.value.set(storedCopy(field), storedCopy(value))
     this.#event.setFields(key, [field, value])
     this.#finishEdit(key, entry, bytesBefore, 0, () => entry.value.set(field, previous))
     return previous === undefined
@@ -371,7 +374,7 @@ export class KeyStore {
     const previous = entry.value.set(field, undefined)
     this.#event.deleteField(key, field)
     this.#finishEdit(key, entry, bytesBefore, HASH_DELETION_WORK, () =>
-      entry.value.set(unsharedCopy(field), previous),
+      entry.value.set(storedCopy(field), previous),
     )
     return true
   }
@@ -391,7 +394,7 @@ export class KeyStore {
     const entry = this.#open(key, List)
     const bytesBefore = entry.value.memoryBytes
     this.#event.spliceList(key, index, count, items)
-    const removed = entry.value.splice(index, count, items.map(unsharedCopy))
+    const removed = entry.value.splice(index, count, items.map(storedCopy))
     const work = spliceWork(count + addedCount, size - index)
     this.#finishEdit(key, entry, bytesBefore, work, () => entry.value.splice(index, addedCount, removed))
     return removed.slice()
@@ -408,7 +411,7 @@ export class KeyStore {
       const set = entry.value
       const bytesBefore = set.memoryBytes
       // The copies also serve the undo log, which puts deleted members back.
-      const changed = part.map(unsharedCopy).filter((member) => set[action](member))
+      const changed = part.map(storedCopy).filter((member) => set[action](member))
       if (changed.length === 0) continue
       count += changed.length
       this.#event.editSet(key, action, changed)
@@ -429,7 +432,7 @@ export class KeyStore {
     const undoRemoval = oldRank === undefined ? null : this.#spliceSortedSet(key, set, oldRank, 1, NO_MEMBERS)
     const rank = set.countBefore(member, score)
     const undoInsertion = this.#spliceSortedSet(key, set, rank, 0, {
-      members: [unsharedCopy(member)],
+      members: [storedCopy(member)],
       scores: [score],
     })
     const work = (sortedSetWork(1, set.size) + Math.log2(set.size) / 8) * (oldRank === undefined ? 1 : 2)
@@ -530,6 +533,7 @@ export class KeyStore {
     const tryCopy = (entry: EncodedEntry) =>
       this.pendingBytes === 0 && writer.length < stepBytes && writer.tryPutEncoded(entry)
     let cursor = 0
+    this.#checkpointCount++
     do {
       const { database } = writer
       const table = this.#tables[database]!
@@ -543,6 +547,7 @@ export class KeyStore {
         for (const key of postponed.splice(0)) write(key, this.#tables[database]!.get(key))
       }
     } while (cursor !== 0 || ++writer.database < this.#tables.length)
+    this.#checkpointCount--
     yield writer.takeCheckpointEvent(this.#clockMs, this.#table.secret, flags + CHECKPOINT_FLAGS.last)
   }
 
@@ -628,13 +633,15 @@ export class KeyStore {
     this.#replace(key, undefined, 0)
   }
 
-  #put(key: ByteString, entry: Entry): void {
+  /** `source` is the `qualifiedKey` that has the value already. */
+  #put(key: ByteString, entry: Entry, source?: ByteString): void {
     checkLimit('the key', key.length, 'bytes', KEY_BYTES_MAX)
     const start = this.#event.length
-    this.#event.put(key, entry)
     const { value } = entry
+    if (source === undefined || typeof value === 'string') this.#event.put(key, entry)
+    else this.#event.putFrom(key, entry, source)
     // Each element of a hash is two strings.
-    const stringCount = typeof value === 'string' ? 0 : value.size * (value.type === 'hash' ? 2 : 1)
+    const stringCount = typeof value === 'string' || source ? 0 : value.size * (value.type === 'hash' ? 2 : 1)
     this.#replace(key, entry, spliceWork(stringCount, 0) + ((this.#event.length - start) >> 10))
     checkLimit('the database', this.#table.keyCount, 'keys', KEYS_MAX)
   }

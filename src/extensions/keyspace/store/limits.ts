@@ -4,7 +4,6 @@ const MIB = 1024 * 1024
 
 /** The release level from which a string can exceed 1 MiB, and the log can hold an edit of a string. */
 export const LARGE_VALUE_LEVEL = 2
-export const CAPACITY_WARNING_USAGE = 0.8
 export const KEY_BYTES_MAX = 4 * 1024
 /** The elements of one collection. RENAME and checkpoints write a whole collection in one step. */
 export const ELEMENTS_MAX = 100_000
@@ -26,7 +25,9 @@ export function sizeLimitsOf(valueBytesMax: number, featureLevel: number) {
     /** The largest collection fits, with its scores. */
     reply: value + 7 * MIB,
     /** Ends the error for any of these limits. */
-    advice: isRaised ? '; raise service.value.bytes.max' : "; run 'millrace cluster features --upgrade' to raise it",
+    advice: isRaised
+      ? '; raise service.value.bytes.max'
+      : "; run 'millrace cluster features --upgrade' to raise it",
   }
 }
 
@@ -35,5 +36,7 @@ export type SizeLimits = ReturnType<typeof sizeLimitsOf>
 /** Throws a LimitError if `amount` exceeds `max`. */
 export function checkLimit(subject: string, amount: number, unit: string, max: number, advice = ''): void {
   if (amount > max)
-    throw new LimitError(`ERR ${subject} would have ${amount} ${unit}, which exceeds the limit of ${max}${advice}`)
+    throw new LimitError(
+      `ERR ${subject} would have ${amount} ${unit}, which exceeds the limit of ${max}${advice}`,
+    )
 }

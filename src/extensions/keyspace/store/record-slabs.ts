@@ -1,6 +1,6 @@
 import { readLatin1, unsharedCopy } from '../../../base/bytes.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
-import { writeByteString } from './byte-strings.ts'
+import { storedCopy, writeByteString } from './byte-strings.ts'
 import type { Value } from './values.ts'
 
 /** The deadline of a key without a TTL. */
@@ -225,7 +225,7 @@ export class RecordSlabs {
         isUnshared && previous && previous.appendCount * BYTES_PER_APPEND < (value as string).length
       page.heapParts[index] = {
         key: previous?.key ?? unsharedCopy(key),
-        value: typeof value === 'string' && !isRope ? unsharedCopy(value) : value,
+        value: typeof value === 'string' && !isRope ? (isUnshared ? unsharedCopy : storedCopy)(value) : value,
         appendCount: isRope ? previous.appendCount + 1 : 0,
       }
     }

@@ -3,7 +3,7 @@ import type { MemoryPool } from '../../../base/memory-pool.ts'
 import type { HashSecret } from '../../../base/rate/key-hash.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { Reader } from '../../../protocol/reader.ts'
-import { writeByteString } from './byte-strings.ts'
+import { UNSHARED_LENGTH_MIN, writeByteString } from './byte-strings.ts'
 import { EntryTable } from './entry-table.ts'
 import { type EncodedEntry, type Entry, isInline, NO_DEADLINE } from './record-slabs.ts'
 import type { Sequence } from './sequence.ts'
@@ -41,9 +41,11 @@ export const CHECKPOINT_FLAGS = { first: 1, last: 2 } as const
 const EDIT_SET = { add: 15, delete: 16 } as const
 /** Start, delete count, text. Does nothing if the key is missing. Needs release level 2. */
 const SPLICE_STRING = 17
+/** Deadline, the `qualifiedKey` of a collection. The key gets that value, or is missing if it is. Needs release level 2. */
+const PUT_FROM = 18
 
 function hasDeadlineField(code: number): boolean {
-  return (code >= PUT_STRING && code <= SET_ATTRIBUTES) || code === PUT_COLLECTION.set
+  return (code >= PUT_STRING && code <= SET_ATTRIBUTES) || code === PUT_COLLECTION.set || code === PUT_FROM
 }
 
 const BUFFER_BYTES_MIN = 64 * 1024
@@ -115,6 +117,12 @@ export class EventWriter {
     else if (value.type === 'list') this.spliceList(key, 0, 0, value.items)
     else if (value.type === 'set') this.editSet(key, 'add', value.members())
     else this.spliceSortedSet(key, 0, 0, value)
+  }
+
+  /** Like `put`, for the value of the `qualifiedKey` `source`, which the next operation must delete. */
+  putFrom(key: ByteString, entry: Entry, source: ByteString): void {
+    this.#startEntry(PUT_FROM, key, entry)
+    this.#string(source)
   }
 
   /** Like `put`, if the database and the owner are unchanged. Otherwise does nothing and returns false. */
@@ -276,7 +284,7 @@ export class EventReader extends Reader implements EncodedEntry {
       else if (code === DELETE) table.set(key, undefined)
       else if (code === SPLICE_STRING)
         table.spliceString(key, this.unsignedVarint(), this.unsignedVarint(), this.#string())
-      else if (hasDeadlineField(code)) this.#setEntry(table, code, key)
+      else if (hasDeadlineField(code)) this.#setEntry(tables, table, code, key)
       else this.#editEntry(table, code, key)
     }
   }
@@ -294,9 +302,13 @@ export class EventReader extends Reader implements EncodedEntry {
     return code
   }
 
-  #setEntry(table: EntryTable, code: number, key: ByteString): void {
-    const value = code === SET_ATTRIBUTES ? table.get(key)?.value : this.#newValue(code)
-    if (value !== undefined) table.set(key, { value, deadlineMs: this.deadlineMs, owner: this.owner })
+  #setEntry(tables: readonly EntryTable[], table: EntryTable, code: number, key: ByteString): void {
+    let value: Value | undefined
+    if (code === PUT_FROM) {
+      const source = this.#string()
+      value = tables[source.charCodeAt(0)]!.get(source.slice(1))?.value
+    } else value = code === SET_ATTRIBUTES ? table.get(key)?.value : this.#newValue(code)
+    table.set(key, value === undefined ? undefined : { value, deadlineMs: this.deadlineMs, owner: this.owner })
   }
 
   /** Changes the elements of a collection, and charges its owner for the difference in memory. */
@@ -335,6 +347,7 @@ export class EventReader extends Reader implements EncodedEntry {
   }
 
   #newValue(code: number): Value {
+    if (code === PUT_STRING && this.valueLength >= UNSHARED_LENGTH_MIN) return this.buffer.latin1Slice(this.valueStart, this.position)
     if (code === PUT_STRING) return this.#text.slice(this.valueStart, this.position)
     if (code === PUT_COLLECTION.hash) return new Hash()
     if (code === PUT_COLLECTION.set) return new UnorderedSet()
