@@ -615,16 +615,17 @@ export class RespConnection implements RespClient, DirectReader {
     const isLarge = needed > this.#input.capacity && needed - this.#input.length > LONG_PIPELINE_BYTES
     if (!isLarge || this.login.authError !== null) return true
     this.#allowLarge(needed)
-    // A command leaves memory for replies, and for the next command of a transaction that already holds memory.
+    // A command leaves memory for replies, and for the commands and transactions that already hold memory.
     const { usedBytes } = this.#slot.account.memory
-    const isUrgent = this.#reservedBytes > LONG_PIPELINE_BYTES || usedBytes < LONG_PIPELINE_BYTES
+    const heldBytes = this.#reservedBytes + this.#input.capacity
+    const isUrgent = heldBytes > LONG_PIPELINE_BYTES || usedBytes < LONG_PIPELINE_BYTES
     if (
       (isUrgent || this.#slot.fits(LARGE_COMMAND_FACTOR * needed)) &&
       this.#input.reserve(needed + LARGE_COMMAND_TAIL_BYTES)
     )
       return true
     // With nothing to wait for, the buffer grows until the client gets an error.
-    if (usedBytes < this.#reservedBytes + this.#input.capacity + LONG_PIPELINE_BYTES) return true
+    if (usedBytes < heldBytes + LONG_PIPELINE_BYTES) return true
     if (!this.#isWaitingForMemory)
       this.#context.environment.setTimer(MEMORY_RETRY_MS, () => {
         this.#isWaitingForMemory = false

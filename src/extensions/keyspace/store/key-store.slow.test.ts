@@ -478,6 +478,7 @@ describe('limits', () => {
 
 it('charges the rename of a hash for its fields and its values', () => {
   const store = new LoggedStore()
+  store.featureLevel = 1
   for (let index = 0; index < 600; index++) store.run(() => store.setField('a', String(index), 'v'))
   expect(store.run(() => store.rename('a', 'b'), { workMax: 150 })).toBe('too much work')
   expect(store.run(() => store.rename('a', 'b'), { workMax: 250 })).toBeNull()

@@ -308,7 +308,10 @@ export class EventReader extends Reader implements EncodedEntry {
       const source = this.#string()
       value = tables[source.charCodeAt(0)]!.get(source.slice(1))?.value
     } else value = code === SET_ATTRIBUTES ? table.get(key)?.value : this.#newValue(code)
-    table.set(key, value === undefined ? undefined : { value, deadlineMs: this.deadlineMs, owner: this.owner })
+    table.set(
+      key,
+      value === undefined ? undefined : { value, deadlineMs: this.deadlineMs, owner: this.owner },
+    )
   }
 
   /** Changes the elements of a collection, and charges its owner for the difference in memory. */
