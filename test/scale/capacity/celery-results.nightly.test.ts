@@ -29,6 +29,7 @@ async function start(dataDirectory: string) {
   return {
     broker,
     redis,
+    scrape,
     keyCount: async () => (await scrape()).value('millrace_keyspace_keys'),
     /** Sends a command for each of `count` tasks, and checks its reply. */
     async forTasks(
@@ -53,7 +54,7 @@ it('holds 2 million Celery results through turnover and a crash', { timeout: CAP
   annotate,
 }) => {
   const directory = testDirectory()
-  const { broker, forTasks, keyCount } = await start(directory)
+  const { broker, forTasks, keyCount, scrape } = await start(directory)
   const store = (first: number, count: number) =>
     forTasks(
       first,
@@ -74,6 +75,11 @@ it('holds 2 million Celery results through turnover and a crash', { timeout: CAP
     )
     await expect.poll(keyCount, { timeout: 120_000, interval: 200 }).toBe(RESULT_COUNT)
   }
+  const metrics = await scrape()
+  const [short, all] = ['0.05', '+Inf'].map((le) =>
+    metrics.value('millrace_event_loop_delay_seconds_bucket', { le }),
+  )
+  await annotate(`the event loop was delayed by at most 50 ms in ${short} of ${all} samples`)
   await broker.kill()
   const startMs = performance.now()
   const restarted = await start(directory)

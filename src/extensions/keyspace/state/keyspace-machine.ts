@@ -1,6 +1,10 @@
 import { setNewest, sumBy } from '../../../base/collections.ts'
 import { type ByteString, encodeReply, type Reply, textOf } from '../../../endpoint/resp-reply.ts'
-import { CAPACITY_WARNING_USAGE, type ResourceCondition, type ResourceWarning } from '../../../model/broker/health-report.ts'
+import {
+  CAPACITY_WARNING_USAGE,
+  type ResourceCondition,
+  type ResourceWarning,
+} from '../../../model/broker/health-report.ts'
 import { VALUE_BYTES_CEILING } from '../../../model/broker/large-values.ts'
 import { DEFAULT_CHECKPOINT_SIZES } from '../../../state-machine/rolling-checkpoint.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
@@ -23,13 +27,7 @@ import type { Scripting } from '../lua/scripting.ts'
 import { Mailboxes } from '../pubsub/mailboxes.ts'
 import { isPubSubCommand, type PubSubCommand } from '../pubsub/messages.ts'
 import { KeyStore } from '../store/key-store.ts'
-import {
-  checkLimit,
-  ELEMENTS_MAX,
-  KEYS_MAX,
-  LARGE_VALUE_LEVEL,
-  sizeLimitsOf,
-} from '../store/limits.ts'
+import { checkLimit, ELEMENTS_MAX, KEYS_MAX, LARGE_VALUE_LEVEL, sizeLimitsOf } from '../store/limits.ts'
 import { aclState } from './caller.ts'
 import { KeyspaceClock } from './keyspace-clock.ts'
 import {

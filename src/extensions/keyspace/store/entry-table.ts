@@ -150,7 +150,11 @@ export class EntryTable {
       return () => this.set(key, entry, true)
     }
     const end = start + deleteCount
-    this.set(key, { value: unsharedCopy(value.slice(0, start) + text + value.slice(end)), deadlineMs, owner }, true)
+    this.set(
+      key,
+      { value: unsharedCopy(value.slice(0, start) + text + value.slice(end)), deadlineMs, owner },
+      true,
+    )
     return this.spliceString.bind(this, key, start, text.length, unsharedCopy(value.slice(start, end)))
   }
 

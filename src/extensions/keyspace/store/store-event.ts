@@ -350,7 +350,8 @@ export class EventReader extends Reader implements EncodedEntry {
   }
 
   #newValue(code: number): Value {
-    if (code === PUT_STRING && this.valueLength >= UNSHARED_LENGTH_MIN) return this.buffer.latin1Slice(this.valueStart, this.position)
+    if (code === PUT_STRING && this.valueLength >= UNSHARED_LENGTH_MIN)
+      return this.buffer.latin1Slice(this.valueStart, this.position)
     if (code === PUT_STRING) return this.#text.slice(this.valueStart, this.position)
     if (code === PUT_COLLECTION.hash) return new Hash()
     if (code === PUT_COLLECTION.set) return new UnorderedSet()
