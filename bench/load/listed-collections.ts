@@ -187,11 +187,6 @@ export const COLLECTIONS: Readonly<Record<string, Collection>> = {
     ]),
     paths: ['/v1/schedules'],
   },
-  outboxes: {
-    size: 15,
-    fill: each((name) => ['PUT', `/v1/outboxes/${name}/report`, { database: name }]),
-    paths: ['/v1/outboxes'],
-  },
   'Redis keys': { size: 10_000, fill: fillKeys, paths: ['/v1/keyspace/keys'] },
   topics: {
     size: 100,

@@ -88,7 +88,9 @@ async function runLists(plan: Plan): Promise<SuiteOutput> {
     for (const factor of [1, FACTOR]) sides.push(await startSide(plan, factor))
     for (const [name, { size, fill, paths, commands = [] }] of Object.entries(COLLECTIONS)) {
       plan.log(`  lists: ${name}`)
+      const failureCount = failures.length
       await forSides(name, (side) => fill(side, Math.ceil(size * plan.scale) * side.factor))
+      if (failures.length > failureCount) continue
       for (const path of paths) await forSides(path, (side) => pageMs(side, path))
       await measure(paths, plan.runs, pageMs)
       await measure(commands, plan.runs, commandMs)
