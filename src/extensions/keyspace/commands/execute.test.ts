@@ -192,7 +192,7 @@ describe('FLUSHDB without alter on the cluster', () => {
   it('needs write on every key for a large database', () => {
     const { store, run } = createKeyspace()
     run('set mine 1')
-    vi.spyOn(store, 'databases', 'get').mockReturnValueOnce([{ keyCount: 50_001, expiringCount: 0 }])
+    vi.spyOn(store, 'databases', 'get').mockReturnValueOnce([{ keyCount: 20_001, expiringCount: 0 }])
     expect(run('flushdb', prefixed)).toEqual(refusal('SCAN and DEL'))
     const search = vi.spyOn(store, 'keysWithPrefix')
     expect(['dbsize', 'flushdb', 'dbsize'].map((line) => run(line, unprefixed))).toEqual([1, OK, 0])

@@ -20,8 +20,8 @@ import { isSelected, parseCursor, parseScanOptions } from './scan.ts'
 
 /** The characters of a pattern before its first special one. A longer prefix would only cost more. */
 const LITERAL_PREFIX = /^[^*?[\\]{0,256}/
-/** The keys that FLUSHDB can check and delete one by one, within the work limit. */
-const FILTERED_FLUSH_KEYS_MAX = 50_000
+/** The keys that FLUSHDB can check and delete one by one, also on a busy broker and if they are long. */
+const FILTERED_FLUSH_KEYS_MAX = 20_000
 const SHARED_DATABASE =
   'the database has keys that another user created, or that this user can only read. Select a database of your own, such as /2 at the end of the URL'
 const LARGE_DATABASE = `the database has more than ${FILTERED_FLUSH_KEYS_MAX} keys. Use SCAN and DEL, or a database of your own and a user who may write every key`
