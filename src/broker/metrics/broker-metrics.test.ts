@@ -1,4 +1,5 @@
 import { expect, it, vi } from 'vitest'
+import { settled, until } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { BrokerMetrics } from './broker-metrics.ts'
 import { gauge, gaugeBy } from './metric-family.ts'
@@ -30,4 +31,20 @@ it('responds while a source hangs, and does not call that source again', async (
     expect((await scrape).text).toContain('stalled 1')
   }
   expect(prepare).toHaveBeenCalledOnce()
+})
+
+it('lets other work run between slow families', async () => {
+  const environment = new ManualEnvironment()
+  const metrics = new BrokerMetrics(environment)
+  const read = vi.fn(() => {
+    environment.advance(10)
+    return 1
+  })
+  metrics.add([gauge('a', 'Help.', read), gauge('b', 'Help.', read)])
+  let text = ''
+  void metrics.scrape().then((response) => (text = response.text))
+  await settled()
+  expect(read).toHaveBeenCalledOnce()
+  await until(() => text !== '', { environment })
+  expect(text).toMatch(/^a 1$.*^b 1$/ms)
 })

@@ -1,5 +1,6 @@
 import { getOrCreate } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
 import { withTimeout } from '../../base/timing.ts'
 import type { MetricFamily, MetricSample, MetricSource } from './metric-family.ts'
 
@@ -60,7 +61,8 @@ export class BrokerMetrics {
       ),
     )
     await withTimeout(this.#environment, PREPARE_MS_MAX, Promise.all(preparations), null)
-    return { contentType: CONTENT_TYPE, text: this.families.map(formatFamily).join('\n') }
+    const texts = await new TimeSlice(this.#environment).map(this.families, formatFamily)
+    return { contentType: CONTENT_TYPE, text: texts.join('\n') }
   }
 }
 

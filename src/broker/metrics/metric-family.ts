@@ -21,7 +21,7 @@ export interface MetricFamily {
   /** The help text. docs/reference/metrics.md is generated from it. */
   readonly help: string
   /**
-   * Returns the current samples. It is synchronous so that all metrics in a scrape reflect the same instant.
+   * Returns the current samples. It is synchronous so that they reflect one instant. Other work runs between families.
    */
   read(): Iterable<MetricSample>
 }
