@@ -1,6 +1,6 @@
 import { getOrCreate } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
-import { TimeSlice } from '../../base/time-slice.ts'
+import { type Steps, TimeSlice } from '../../base/time-slice.ts'
 import { withTimeout } from '../../base/timing.ts'
 import type { MetricFamily, MetricSample, MetricSource } from './metric-family.ts'
 
@@ -61,16 +61,23 @@ export class BrokerMetrics {
       ),
     )
     await withTimeout(this.#environment, PREPARE_MS_MAX, Promise.all(preparations), null)
-    const texts = await new TimeSlice(this.#environment).map(this.families, formatFamily)
-    return { contentType: CONTENT_TYPE, text: texts.join('\n') }
+    const text = await new TimeSlice(this.#environment).run(formatFamilies(this.families))
+    return { contentType: CONTENT_TYPE, text }
   }
 }
 
-/** Formats a metric in the Prometheus text exposition format, version 0.0.4. */
-function formatFamily({ name, help, type, read }: MetricFamily): string {
-  let text = `# HELP ${name} ${escapeText(help, /[\\\n]/g)}\n# TYPE ${name} ${type}\n`
-  for (const sample of read()) text += formatSample(name, sample)
-  return text
+/** Formats metrics in the Prometheus text exposition format, version 0.0.4. */
+function* formatFamilies(families: readonly MetricFamily[]): Steps<string> {
+  const texts: string[] = []
+  for (const { name, help, type, read } of families) {
+    let text = `# HELP ${name} ${escapeText(help, /[\\\n]/g)}\n# TYPE ${name} ${type}\n`
+    for (const sample of read())
+      if (sample === null) yield
+      else text += formatSample(name, sample)
+    texts.push(text)
+    yield
+  }
+  return texts.join('\n')
 }
 
 function formatSample(name: string, { labels, value, suffix }: MetricSample): string {

@@ -20,10 +20,8 @@ export interface MetricFamily {
   readonly labels: readonly string[]
   /** The help text. docs/reference/metrics.md is generated from it. */
   readonly help: string
-  /**
-   * Returns the current samples. It is synchronous so that they reflect one instant. Other work runs between families.
-   */
-  read(): Iterable<MetricSample>
+  /** Yields the current samples. Other work can run before a family, and wherever the family yields null. */
+  read(): Iterable<MetricSample | null>
 }
 
 /** A group of metric families that share an optional preparation step. */

@@ -11,7 +11,7 @@ import type { MetricFamily, MetricSample, Series } from './metric-family.ts'
 import { counterBy, gauge, gaugeBy, histogramSamples, metricsPer } from './metric-family.ts'
 import { OVERFLOW_LABEL } from './topic-metrics.ts'
 
-type ServiceMetricProvider = Pick<ServiceStatus, 'metrics' | 'samples'>
+type ServiceMetricProvider = Pick<ServiceStatus, 'metrics' | 'samplesByPartition'>
 
 /** The maximum number of series per service metric, not counting the `__other` series that sums the rest. */
 const SERIES_MAX = 100
@@ -30,10 +30,13 @@ export function serviceMetrics(services: Iterable<ServiceMetricProvider>): Metri
 }
 
 /** Reads a histogram, and merges the samples that have the same labels. The service must bound their number. */
-function* readHistograms(service: ServiceMetricProvider, { name }: ServiceMetric): Iterable<MetricSample> {
+function* readHistograms(service: ServiceMetricProvider, { name }: ServiceMetric): Iterable<MetricSample | null> {
   const merged = new Map<string, Histogram>()
-  for (const { labels, histogram } of service.samples(name))
-    getOrCreate(merged, JSON.stringify(labels), () => new Histogram(histogram!.bounds)).add(histogram!)
+  for (const samples of service.samplesByPartition(name))
+    for (const { labels, histogram } of [...samples]) {
+      getOrCreate(merged, JSON.stringify(labels), () => new Histogram(histogram!.bounds)).add(histogram!)
+      yield null
+    }
   for (const [labels, histogram] of merged) yield* histogramSamples(JSON.parse(labels), histogram, 1)
 }
 
@@ -48,14 +51,14 @@ function createBoundedReader(
 ): MetricFamily['read'] {
   let reportedIds = new Set<string>()
   const overflowLabels = Object.fromEntries(labels.map((label) => [label, OVERFLOW_LABEL]))
-  return () => {
+  return function* () {
     const sums = new Map<string, MetricSample>()
-    for (const sample of service.samples(name)) {
+    for (const samples of service.samplesByPartition(name)) for (const sample of [...samples]) {
       const id = JSON.stringify(labels.map((label) => sample.labels[label]))
       sums.set(id, { labels: sample.labels, value: sample.value + (sums.get(id)?.value ?? 0) })
+      yield null
     }
     reportedIds = new Set([...reportedIds].filter((id) => sums.has(id)))
-    const samples: MetricSample[] = []
     let overflowSum: number | null = null
     for (const [id, sum] of sums)
       if (
@@ -65,9 +68,9 @@ function createBoundedReader(
         (isBounded || reportedIds.has(id) || reportedIds.size < SERIES_MAX)
       ) {
         reportedIds.add(id)
-        samples.push(sum)
+        yield sum
       } else overflowSum = (overflowSum ?? 0) + sum.value
-    return overflowSum === null ? samples : [...samples, { labels: overflowLabels, value: overflowSum }]
+    if (overflowSum !== null) yield { labels: overflowLabels, value: overflowSum }
   }
 }
 

@@ -15,6 +15,7 @@ export class WebhookCipher {
    * decrypted only once.
    */
   readonly #decrypted = new WeakMap<WebhookDefinition, WebhookDefinition>()
+  readonly #secrets = new WeakMap<Webhook['secrets'], Webhook['secrets']>()
 
   constructor(keyring: Keyring) {
     this.#keyring = keyring
@@ -49,12 +50,15 @@ export class WebhookCipher {
     const definition = this.#decrypted.get(webhook.definition) ?? this.#decryptDefinition(webhook)
     if (definition === null) return null
     this.#decrypted.set(webhook.definition, definition)
+    const cached = this.#secrets.get(webhook.secrets)
+    if (cached !== undefined) return { ...webhook, definition, secrets: cached }
     const secrets = []
     for (const [index, stored] of webhook.secrets.entries()) {
       const secret = this.decryptSecret(webhook.id, stored.secret)
       if (secret !== null) secrets.push({ ...stored, secret })
       else if (index === 0 && definition.mode !== 'raw') return null
     }
+    if (secrets.length === webhook.secrets.length) this.#secrets.set(webhook.secrets, secrets)
     return { ...webhook, definition, secrets }
   }
 

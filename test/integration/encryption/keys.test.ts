@@ -25,7 +25,7 @@ function metric({ broker }: Member, name: string) {
     (each) => each.name === `millrace_encryption_${name}`,
   )!
   return async () =>
-    [...family.read()].map((sample) => sample.labels['key'] ?? (sample as { value: number }).value)
+    [...family.read()].map((sample) => sample!.labels['key'] ?? (sample as { value: number }).value)
 }
 
 /** Returns the disk of a stopped broker that has one record. */

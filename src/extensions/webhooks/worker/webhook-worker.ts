@@ -139,10 +139,21 @@ export class WebhookWorker implements ServiceWorker {
     store.canDecrypt = (webhook) => this.#cipher.decrypt(webhook) !== null
     store.remainderOf = (id, cursor) => this.#running.get(id)?.partitions.get(cursor)?.remainder()
     store.statusOf = (id) => this.#running.get(id)?.dispatcher.status ?? null
-    for (const [id] of store.entries()) this.#changed.add(id)
-    this.#poll()
-    this.#pollTask = new PeriodicTask(environment, POLL_INTERVAL_MS, () => this.#poll()).start()
+    this.#pollTask = new PeriodicTask(environment, POLL_INTERVAL_MS, () => this.#poll())
+    void this.#start()
+  }
+
+  /** Creates the dispatchers in time slices. Reading starts for all at once, because they share an offset. */
+  async #start(): Promise<void> {
+    const timeSlice = new TimeSlice(this.#context.environment)
+    for (const [id, stored] of this.#store.entries()) {
+      if (this.#runningOf(id, stored) !== null) this.#changed.add(id)
+      if (timeSlice.isExpired) await timeSlice.next()
+      if (this.#isClosed) return
+    }
     this.#hasStarted = true
+    this.#poll()
+    this.#pollTask.start()
   }
 
   close(): void {
@@ -311,7 +322,7 @@ export class WebhookWorker implements ServiceWorker {
   }
 
   #reconcileChanged(): void {
-    if (this.#isClosed) return
+    if (this.#isClosed || !this.#hasStarted) return
     this.#shouldPruneTopics ||= this.#changed.size > 0
     // The set can grow during this loop.
     for (const id of this.#changed) {
@@ -336,7 +347,8 @@ export class WebhookWorker implements ServiceWorker {
     this.#committer.removeWebhook(id)
   }
 
-  #reconcileWebhook(id: string, stored: StoredWebhook): void {
+  /** Returns a webhook's runtime state, which it creates if necessary, or null if this broker cannot run it. */
+  #runningOf(id: string, stored: StoredWebhook): RunningWebhook | null {
     const { definition } = this.#cipher.decrypt(stored.webhook) ?? stored.webhook
     // Validate only a changed definition. It may have thousands of conditions, and this runs whenever a topic
     // gains partitions.
@@ -351,15 +363,19 @@ export class WebhookWorker implements ServiceWorker {
         'webhook delivery stopped: the definition uses a setting from a newer Millrace version; upgrade this broker',
         fields,
       )
-      return
+      return null
     }
     if (this.#running.get(id)?.stored !== stored) this.#stopWebhook(id)
-    const running = this.#running.get(id) ?? {
+    return getOrCreate(this.#running, id, () => ({
       stored,
       dispatcher: this.#createDispatcher(this.#effectiveWebhook(stored.webhook)),
       partitions: new Map(),
-    }
-    this.#running.set(id, running)
+    }))
+  }
+
+  #reconcileWebhook(id: string, stored: StoredWebhook): void {
+    const running = this.#runningOf(id, stored)
+    if (running === null) return
     const { dispatcher, partitions } = running
     const previousFilter = dispatcher.filter
     const desired = this.#sourcesOf(stored)

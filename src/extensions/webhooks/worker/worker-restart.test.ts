@@ -1,4 +1,4 @@
-import { beforeEach, expect, it, onTestFinished } from 'vitest'
+import { beforeEach, expect, it, onTestFinished, vi } from 'vitest'
 import { until } from '../../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
 import type { HttpSender } from '../../../base/http-sender.ts'
@@ -184,3 +184,16 @@ it.each([
     expect(store.counts.dead).toBe(dead)
   },
 )
+
+it('starts many webhooks in time slices, and lets none deliver before all can', async () => {
+  const store = storeOf({})
+  const { webhook } = store.get('hook')!
+  for (const id of ['second', 'last']) store.apply({ kind: 'webhook', webhook: { ...webhook, id } })
+  let nowMs = 0
+  const slowClock = vi.spyOn(environment, 'monotonicMs').mockImplementation(() => (nowMs += 10))
+  startWorker(store)
+  slowClock.mockRestore()
+  expect([store.statusOf('hook')?.waiting, store.statusOf('last')]).toEqual([0, null])
+  await until(() => sent.length > 0, { environment })
+  expect(store.statusOf('last')).not.toBeNull()
+})

@@ -32,9 +32,14 @@ export class ServiceStatus {
 
   /** Yields a metric's samples from all partitions that this broker leads. */
   *samples(metric: string): Iterable<ServiceSample> {
+    for (const samples of this.samplesByPartition(metric)) yield* samples
+  }
+
+  /** Like `samples`. The caller may wait between partitions, but not while it iterates the samples of one. */
+  *samplesByPartition(metric: string): Iterable<Iterable<ServiceSample>> {
     const { environment } = this.#options
     const time = { wallMs: environment.wallMs(), monotonicMs: environment.monotonicMs() }
-    for (const { machine } of this.#host.machines()) yield* machine.status!.samples(metric, time)
+    for (const { machine } of this.#host.machines()) yield machine.status!.samples(metric, time)
   }
 
   /** Yields the usage of each memory pool of the partitions that this broker leads. */
