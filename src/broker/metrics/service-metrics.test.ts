@@ -38,13 +38,17 @@ it('limits a metric to 100 series and sums the rest as __other', () => {
 
 it('keeps all series of a metric that its service limits', () => {
   const samples = Array.from({ length: 102 }, (_, index) => jobs(`q${index}`, 1))
-  const [family] = serviceMetrics([{ metrics: [{ ...metric, isBounded: true }], samplesByPartition: () => [samples] }])
+  const [family] = serviceMetrics([
+    { metrics: [{ ...metric, isBounded: true }], samplesByPartition: () => [samples] },
+  ])
   expect([...family!.read()].filter((sample) => sample !== null)).toEqual(samples)
 })
 
 it('can pause after each sample, and reads each partition at one instant', () => {
   const samples = [jobs('a', 1), jobs('b', 2)]
-  const [family] = serviceMetrics([{ metrics: [metric], samplesByPartition: () => [samples, [jobs('a', 4)]] }])
+  const [family] = serviceMetrics([
+    { metrics: [metric], samplesByPartition: () => [samples, [jobs('a', 4)]] },
+  ])
   const read = Array.from(family!.read(), (sample) => {
     samples.length = 0
     return sample

@@ -30,7 +30,10 @@ export function serviceMetrics(services: Iterable<ServiceMetricProvider>): Metri
 }
 
 /** Reads a histogram, and merges the samples that have the same labels. The service must bound their number. */
-function* readHistograms(service: ServiceMetricProvider, { name }: ServiceMetric): Iterable<MetricSample | null> {
+function* readHistograms(
+  service: ServiceMetricProvider,
+  { name }: ServiceMetric,
+): Iterable<MetricSample | null> {
   const merged = new Map<string, Histogram>()
   for (const samples of service.samplesByPartition(name))
     for (const { labels, histogram } of [...samples]) {
@@ -53,11 +56,12 @@ function createBoundedReader(
   const overflowLabels = Object.fromEntries(labels.map((label) => [label, OVERFLOW_LABEL]))
   return function* () {
     const sums = new Map<string, MetricSample>()
-    for (const samples of service.samplesByPartition(name)) for (const sample of [...samples]) {
-      const id = JSON.stringify(labels.map((label) => sample.labels[label]))
-      sums.set(id, { labels: sample.labels, value: sample.value + (sums.get(id)?.value ?? 0) })
-      yield null
-    }
+    for (const samples of service.samplesByPartition(name))
+      for (const sample of [...samples]) {
+        const id = JSON.stringify(labels.map((label) => sample.labels[label]))
+        sums.set(id, { labels: sample.labels, value: sample.value + (sums.get(id)?.value ?? 0) })
+        yield null
+      }
     reportedIds = new Set([...reportedIds].filter((id) => sums.has(id)))
     let overflowSum: number | null = null
     for (const [id, sum] of sums)

@@ -41,11 +41,11 @@ it('delivers to 25,000 endpoints while a tenth is down and a tenth is paused', {
   }
   async function listIds(query = ''): Promise<string[]> {
     const ids: string[] = []
-    for (let after: string | null = ''; after !== null; ) {
-      const path: string = `/v1/webhooks?limit=500${query}${after && `&after=${after}`}`
+    for (let cursor: string | null = ''; cursor !== null; ) {
+      const path: string = `/v1/webhooks?limit=500${query}${cursor && `&cursor=${cursor}`}`
       const { webhooks, next } = await call<{ webhooks: { id: string }[]; next: string | null }>('GET', path)
       ids.push(...webhooks.map(({ id }) => id))
-      after = next
+      cursor = next
     }
     return ids
   }
