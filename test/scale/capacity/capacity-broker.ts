@@ -30,6 +30,7 @@ export async function startCapacityBroker(
   const [httpPort, respPort] = await freePorts(2)
   const broker = await startBroker({
     ...(dataDirectory !== undefined && { dataDirectory }),
+    readyMs: 300_000,
     settings: {
       'http.listener': `127.0.0.1:${httpPort}`,
       'resp.listener': `127.0.0.1:${respPort}`,

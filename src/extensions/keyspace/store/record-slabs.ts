@@ -1,6 +1,6 @@
 import { readLatin1, unsharedCopy } from '../../../base/bytes.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
-import { storedCopy, writeByteString } from './byte-strings.ts'
+import { copyBytes, storedCopy, writeByteString } from './byte-strings.ts'
 import type { Value } from './values.ts'
 
 /** The deadline of a key without a TTL. */
@@ -136,7 +136,7 @@ export class RecordSlabs {
     const { bytes } = this.#pageOf(address)
     const position = positionOf(address)
     bytes[position + KEY_LENGTH] = keyLength
-    for (let index = 0; index < keyLength; index++) bytes[position + KEY + index] = source[keyStart + index]!
+    copyBytes(source, keyStart, keyLength, bytes, position + KEY)
     return address
   }
 
@@ -169,8 +169,7 @@ export class RecordSlabs {
     const position = positionOf(address)
     page.setAttributes(address, deadlineMs, owner)
     bytes[position + VALUE_LENGTH] = valueLength
-    const start = position + KEY + keyLength
-    for (let index = 0; index < valueLength; index++) bytes[start + index] = source[valueStart + index]!
+    copyBytes(source, valueStart, valueLength, bytes, position + KEY + keyLength)
   }
 
   /** Reads both ends of a record, to bring it into the CPU's cache. */

@@ -3,7 +3,7 @@ import type { MemoryPool } from '../../../base/memory-pool.ts'
 import type { HashSecret } from '../../../base/rate/key-hash.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { Reader } from '../../../protocol/reader.ts'
-import { UNSHARED_LENGTH_MIN, writeByteString } from './byte-strings.ts'
+import { copyBytes, UNSHARED_LENGTH_MIN, writeByteString } from './byte-strings.ts'
 import { EntryTable } from './entry-table.ts'
 import { type EncodedEntry, type Entry, isInline, NO_DEADLINE } from './record-slabs.ts'
 import type { Sequence } from './sequence.ts'
@@ -218,9 +218,7 @@ export class EventWriter {
   #bytes(source: Buffer, start: number, length: number): void {
     this.#count(length)
     this.#reserve(length)
-    const buffer = this.#buffer
-    const position = this.#position
-    for (let index = 0; index < length; index++) buffer[position + index] = source[start + index]!
+    copyBytes(source, start, length, this.#buffer, this.#position)
     this.#position += length
   }
 
