@@ -53,6 +53,8 @@ interface TransportSetup {
   readonly url: string
   readonly backend: string
   readonly pool: string
+  /** The URL of a Redis server, for `move-tests.py`. */
+  readonly redis?: string
   /** The client's options in `broker_transport_options`. */
   readonly options?: Readonly<Record<string, unknown>>
 }

@@ -1,7 +1,7 @@
 import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { beforeAll, describe, expect, it } from 'vitest'
-import { CeleryProcess, runTransportTests, startCeleryBroker } from '../celery/support.ts'
+import { CeleryProcess, runTransportTests, startCeleryBroker, startRedis } from '../celery/support.ts'
 import { findPythonWith } from '../support/clients/external-clients.ts'
 import { Child, run } from '../support/runtime/child-process.ts'
 import { packageRoot } from '../support/runtime/package-root.ts'
@@ -227,6 +227,11 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
   it('runs Celery tasks as jobs', async () => {
     const { url, resultBackend } = await startCeleryBroker()
     await runTransportTests(PYTHON, ['task-tests.py'], { url, backend: resultBackend, pool: 'prefork' })
+  })
+
+  it('moves Celery tasks from Redis', async () => {
+    const [{ url, resultBackend: backend }, redis] = await Promise.all([startCeleryBroker(), startRedis()])
+    await runTransportTests(PYTHON, ['move-tests.py'], { url, backend, redis, pool: 'solo' })
   })
 
   it('runs the application of its Celery guide', async () => {

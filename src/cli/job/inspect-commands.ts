@@ -31,7 +31,7 @@ export async function jobList(
     columns: [
       { title: 'ID', name: true, value: (job) => job.id },
       ifAny('NAME', 'name'),
-      { title: 'STATE', name: true, value: (job) => job.state },
+      { title: 'STATE', name: true, value: (job) => (job.prefetched ? 'prefetched' : job.state) },
       ifAny('REASON', 'waiting_reason'),
       ifAny('SCHEDULE', 'schedule_id'),
       { title: 'PRIORITY', numeric: true, value: (job) => job.priority },

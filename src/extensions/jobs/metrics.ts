@@ -40,6 +40,11 @@ export const QUEUE_GAUGES = metricsByField(
       'How long the oldest waiting job has been available to workers, or 0 if no job waits.',
     ],
     workerCount: ['millrace_jobs_workers', 'gauge', 'Number of workers that wait for a job or hold a lease.'],
+    prefetchedCount: [
+      'millrace_jobs_prefetched',
+      'gauge',
+      'Number of running jobs that still wait in the workers that have prefetched them.',
+    ],
     unhandledCount: [
       'millrace_jobs_unhandled',
       'gauge',

@@ -16,7 +16,8 @@ from kombu.common import Broadcast
 
 def create_app(settings):
     app = Celery("shop", set_as_current=False)
-    app.conf.update(settings, broker_transport="millrace.celery:Transport", accept_content=["json", "pickle"])
+    app.conf.update(broker_transport="millrace.celery:Transport", accept_content=["json", "pickle"])
+    app.conf.update(settings)
     app.conf.task_queues = [
         Queue("celery"),
         Queue("feeds", Exchange("topics", type="topic"), routing_key="feed.#"),

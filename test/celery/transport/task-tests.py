@@ -1,5 +1,6 @@
 """What happens to a task and its job. These tests run in CI with the prefork pool, and nightly with all."""
 
+import json
 import os
 import signal
 import ssl
@@ -293,6 +294,21 @@ def test_a_task_starts_only_after_its_acknowledgement_is_stored(shop):
     os.kill(relay_of(worker), signal.SIGCONT)
     eventually(lambda: shop.states()[1] == "completed")
     assert shop.starts() == ["running", "prefetched"]
+
+
+def test_tasks_that_have_not_started_are_listed_as_on_redis(shop):
+    shop.configure(worker_prefetch_multiplier=1)
+    shop.hold("running")
+    prefetched, waiting = (shop.send("echo").id for _ in range(2))
+    shop.worker()
+    eventually(lambda: shop.starts() and [job.prefetched for job in shop.jobs()] == [None, True, None])
+
+    client = shop.app.connection().channel().client
+    assert [json.loads(text)["headers"]["id"] for text in client.lrange("celery", 0, -1)] == [
+        waiting,
+        prefetched,
+    ]
+    assert (client.llen("celery"), client.llen("none"), client.lrange("none", 0, -1)) == (1, 0, [])
 
 
 def test_the_timeout_of_a_queue_does_not_count_prefetched_time(shop):

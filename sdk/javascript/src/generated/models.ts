@@ -135,6 +135,8 @@ export type JobSummary = {
   "stopping": boolean
   /** The job's own timeout per attempt, or null. */
   "timeoutMs": number | null
+  /** True if the job is `running`, but still waits in the worker that has prefetched it. */
+  "prefetched"?: boolean
   /** The kind of job, such as `send-email`. A worker selects its handler by this name. */
   "name"?: string
   "retry"?: Retry
@@ -382,6 +384,8 @@ export type Job = {
   "scheduledFor"?: string
   /** The ID of the schedule run that enqueued the job. */
   "runId"?: string
+  /** True if the job is `running`, but still waits in the worker that has prefetched it. */
+  "prefetched"?: boolean
   "retry"?: Retry
   /** Why the job does not start. `no-handler`: none of the queue's workers has a handler for its name. `isolated`: its workers have died, so it needs one that runs no other job. `debounced`: an earlier job with its deduplication ID is unfinished. */
   "waitingReason"?: "no-handler" | "isolated" | "debounced"
@@ -1495,6 +1499,8 @@ export type ListedJob = {
   "scheduledFor"?: string
   /** The ID of the schedule run that enqueued the job. */
   "runId"?: string
+  /** True if the job is `running`, but still waits in the worker that has prefetched it. */
+  "prefetched"?: boolean
   "retry"?: Retry
   /** Why the job does not start. `no-handler`: none of the queue's workers has a handler for its name. `isolated`: its workers have died, so it needs one that runs no other job. `debounced`: an earlier job with its deduplication ID is unfinished. */
   "waitingReason"?: "no-handler" | "isolated" | "debounced"

@@ -3941,6 +3941,8 @@ export type ListedJob = {
   "scheduled_for"?: string
   /** The ID of the schedule run that enqueued the job. */
   "run_id"?: string
+  /** True if the job is `running`, but still waits in the worker that has prefetched it. */
+  "prefetched"?: boolean
   "retry"?: Retry
   /** Why the job does not start. `no-handler`: none of the queue's workers has a handler for its name. `isolated`: its workers have died, so it needs one that runs no other job. `debounced`: an earlier job with its deduplication ID is unfinished. */
   "waiting_reason"?: "no-handler" | "isolated" | "debounced"
@@ -4122,6 +4124,8 @@ export type Job = {
   "scheduled_for"?: string
   /** The ID of the schedule run that enqueued the job. */
   "run_id"?: string
+  /** True if the job is `running`, but still waits in the worker that has prefetched it. */
+  "prefetched"?: boolean
   "retry"?: Retry
   /** Why the job does not start. `no-handler`: none of the queue's workers has a handler for its name. `isolated`: its workers have died, so it needs one that runs no other job. `debounced`: an earlier job with its deduplication ID is unfinished. */
   "waiting_reason"?: "no-handler" | "isolated" | "debounced"
@@ -4151,6 +4155,8 @@ export type JobSummary = {
   "stopping": boolean
   /** The job's own timeout per attempt, or null. */
   "timeout_ms": number | null
+  /** True if the job is `running`, but still waits in the worker that has prefetched it. */
+  "prefetched"?: boolean
   /** The kind of job, such as `send-email`. A worker selects its handler by this name. */
   "name"?: string
   "retry"?: Retry

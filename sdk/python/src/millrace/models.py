@@ -207,6 +207,8 @@ class JobSummary:
     due_at: datetime | None
     ended_at: datetime | None
     owner: str | None
+    prefetched: bool | None
+    """True if the job is running, but still waits in the worker that has prefetched it."""
     stopping: bool
     timeout_ms: int | None
 

@@ -52,6 +52,7 @@ export function JobStatus({ job }: { readonly job: JobSummary }) {
   const reason = job.waiting_reason && WAITING_REASONS[job.waiting_reason]
   if (reason) return <Badge tone={reason.tone}>{reason.label}</Badge>
   if (stopping) return <Badge tone="warning">Stopping</Badge>
+  if (job.prefetched) return <Badge tone="neutral">Prefetched</Badge>
   if (state === 'delayed' && attempt > 0) return <Badge tone="warning">Retrying</Badge>
   return <Badge tone={TONES[state]}>{STATE_LABELS[state]}</Badge>
 }

@@ -14,6 +14,7 @@ export function jobSummaryJson(queue: string, job: JobSummary) {
     ...(job.name !== null && { name: job.name }),
     state,
     ...(job.waitingReason !== null && { waiting_reason: job.waitingReason }),
+    ...(job.isPrefetched && { prefetched: true }),
     ...(job.retry !== null && { retry: JSON.parse(job.retry) }),
     priority,
     attempt,

@@ -156,6 +156,7 @@ const JOB_FIELDS = {
 } as const
 
 const OPTIONAL_JOB_FIELDS = {
+  prefetched: boolean('True if the job is `running`, but still waits in the worker that has prefetched it.'),
   name: JOB_NAME_SCHEMA,
   retry: RETRY_SCHEMA,
   waiting_reason: enumOf(

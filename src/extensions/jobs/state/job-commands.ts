@@ -275,6 +275,7 @@ export interface JobSummary {
   /** The worker that holds the lease. Null unless the job is running. */
   readonly owner: string | null
   readonly isStopping: boolean
+  readonly isPrefetched?: boolean | undefined
   /** The job's own timeout per attempt. */
   readonly timeoutMs: number | null
   readonly isResultDropped: boolean

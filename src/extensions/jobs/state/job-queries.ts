@@ -169,6 +169,7 @@ export function summarize({ leases, jobs }: Queue, job: Job, unhandled?: Readonl
     dueMs: stage === 'delayed' ? atMs : null,
     endedMs: isFinished(job) ? atMs : null,
     owner: leases.get(id)?.owner ?? null,
+    isPrefetched: leases.get(id)?.isPrefetched,
     isStopping: stage === 'stopping',
     timeoutMs: timeoutMs || null,
     isResultDropped,

@@ -37,14 +37,15 @@ export function describeActivity(
     const held = leases.get(owner) ?? []
     const poll = polls.get(owner)?.at(-1)
     const { handlers } = poll ?? queue.workers.get(held[0]!)!
-    const firstStartMs = held.reduce(
+    const started = held.filter(({ isPrefetched }) => !isPrefetched)
+    const firstStartMs = started.reduce(
       (first, { startedMs = first }) => Math.min(first, startedMs),
       time.wallMs,
     )
     return {
       owner,
       runningCount: held.length,
-      longestRunningMs: held.length === 0 ? null : Math.round(time.wallMs - firstStartMs),
+      longestRunningMs: started.length === 0 ? null : Math.round(time.wallMs - firstStartMs),
       isPolling: poll !== undefined,
       missingHandlers: handlers ? firstMissing(expected, handlers.names) : [],
     }

@@ -216,6 +216,14 @@ export class QueueMonitor {
           yield { labels: { queue, state }, value }
   }
 
+  #gaugeOf(queue: Queue, gauge: (typeof QUEUE_GAUGES)[number]['field'], time: ScrapeTime) {
+    if (gauge === 'hasHandlerMismatch') return haveMismatch(this.#handlersOf(queue))
+    if (gauge === 'isAlmostFull') return this.#isAlmostFull(queue)
+    if (gauge === 'prefetchedCount')
+      return [...queue.leases.values()].filter((each) => each.isPrefetched).length
+    return this.statusOf(queue, time)[gauge]
+  }
+
   /** Yields the samples of one of `JOB_METRICS`. The broker adds up samples that have the same labels. */
   *samples(metric: string, time: ScrapeTime): Generator<ServiceSample, void, undefined> {
     if (metric.startsWith(JOBS_BY_NAME_METRIC.name)) return yield* this.#samplesByName(metric)
@@ -228,11 +236,8 @@ export class QueueMonitor {
     for (const queue of this.#queues.from()) {
       const labels = { queue: freeCount-- > 0 ? queue.stored.name : '__other' }
       if (histogram) yield { labels, value: queue.stats[histogram].sum, histogram: queue.stats[histogram] }
-      else if (gauge === 'hasHandlerMismatch')
-        yield { labels, value: Number(haveMismatch(this.#handlersOf(queue))) }
-      else if (gauge === 'isAlmostFull') yield { labels, value: Number(this.#isAlmostFull(queue)) }
       else if (gauge) {
-        const value = Number(this.statusOf(queue, time)[gauge])
+        const value = Number(this.#gaugeOf(queue, gauge, time))
         if (gauge !== 'oldestWaitingMs') yield { labels, value }
         else if (freeCount >= 0) yield { labels, value: value / 1_000 }
         else oldestOtherMs = Math.max(oldestOtherMs, value)

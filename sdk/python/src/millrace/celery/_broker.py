@@ -30,7 +30,7 @@ from ..errors import (
     QueueNotFoundError,
     UnavailableError,
 )
-from ._messages import has_eta
+from ._messages import has_eta, message_of
 
 logger = logging.getLogger("millrace.celery")
 
@@ -81,23 +81,29 @@ class Broker:
         digest = "" if valid == name else hashlib.sha256(name.encode(errors="surrogatepass")).hexdigest()[:8]
         return f"{valid[:191]}.{digest}".lstrip(".") if digest else name
 
-    def enqueue(self, queue: str, job: JsonObject, requests: Requests) -> None:
-        """A job with an ETA gets a free one of its task's `_lookup_keys`, if there is one."""
+    def enqueue(self, queue: str, job: JsonObject, requests: Requests | str) -> None:
+        """A job with an ETA gets a free one of its task's `_lookup_keys`, if there is one.
+
+        If `requests` is a string, it identifies the publish for 24 hours, in any process.
+        """
         headers = job["payload"]["headers"]
         for key in _lookup_keys(headers["id"], headers.get("retries") or 0) if "run_at" in job else ():
             if not self._add(queue, {**job, "deduplication_id": key}, requests)["duplicate"]:
                 return
         self._add(queue, job, requests)
 
-    def _add(self, queue: str, job: JsonObject, requests: Requests) -> JsonObject:
+    def _add(self, queue: str, job: JsonObject, requests: Requests | str) -> JsonObject:
         try:
             return self._add_once(queue, job, requests)
         except QueueNotFoundError:
             block_on(AsyncQueues(self._transport)._create_if_missing(queue))
             return self._add_once(queue, job, requests)
 
-    def _add_once(self, queue: str, job: JsonObject, requests: Requests) -> JsonObject:
+    def _add_once(self, queue: str, job: JsonObject, requests: Requests | str) -> JsonObject:
         """After an outage, the slot stays in `requests`, so that no other request supersedes its key."""
+        if isinstance(requests, str):
+            policy = Policy(headers=(("idempotency-key", f"{requests}:{job.get('deduplication_id')}"),))
+            return self.call("POST", path("/v1/queues/{}/jobs", queue), job, policy)
         name, slots = (queue, job.get("deduplication_id")), self._slots[process_key()]
         if name not in requests:
             try:
@@ -125,6 +131,21 @@ class Broker:
         except QueueNotFoundError:
             return None
         return response["counts"]["waiting"], response["status"]["workers"]
+
+    def llen(self, queue: str) -> int:
+        """Redis's `LLEN` for a Celery queue; see `Channel.client`."""
+        return (self.status(self.job_queue(queue)) or (0, 0))[0]
+
+    def lrange(self, queue: str, start: int, end: int) -> list[bytes]:
+        """Redis's `LRANGE`. It includes prefetched tasks, as a worker takes some before `worker_ready`."""
+        found, route = {}, "/v1/queues/{}/jobs"
+        with suppress(QueueNotFoundError):
+            for state in ("waiting", "running"):
+                for job in self._list("jobs", route, self.job_queue(queue), state=state):
+                    if state == "waiting" or job.get("prefetched"):
+                        with suppress(ValueError):  # The job is not a Celery task.
+                            found[job["id"]] = kombu_json.dumps(message_of(job, queue)).encode()
+        return [*found.values()][start : end + 1 or None]
 
     def purge(self, queue: str) -> int:
         """Deletes the waiting tasks, and returns their number.

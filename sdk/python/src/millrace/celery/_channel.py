@@ -45,6 +45,8 @@ class Channel(virtual.Channel):  # type: ignore[misc]
     def __init__(self, connection: "Transport", **kwargs: object) -> None:
         super().__init__(connection, **kwargs)
         self._broker = connection.broker
+        self.client = connection.broker
+        """Programs such as Nautobot inspect a queue with `llen` and `lrange` of Kombu's Redis client."""
         self._jobs: Jobs | None = None
         self._job_consumers: dict[str, Callable[[Any], object]] = {}
         self._subscriptions: dict[str, Subscription] = {}

@@ -32,6 +32,14 @@ describe('a prefetched job', () => {
     expect([show(first!.id), show(second!.id)]).toMatchObject([TIMED_OUT, RUNNING])
   })
 
+  it('is shown and counted as prefetched until it starts', () => {
+    const [first, second] = prefetch()
+    report('renew', [first!], { isStart: true })
+    expect(show(first!.id)).not.toHaveProperty('prefetched')
+    expect(show(second!.id)).toMatchObject({ state: 'running', prefetched: true })
+    expect(fixture.samples('millrace_jobs_prefetched')).toMatchObject([{ value: 1 }])
+  })
+
   it('is still waiting or started after a failover', () => {
     const [first, second] = prefetch()
     report('renew', [first!], { isStart: true })
