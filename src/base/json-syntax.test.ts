@@ -1,6 +1,12 @@
 import { expect, it } from 'vitest'
 import fc from '../../test/support/data/seeded-fast-check.ts'
-import { hasLongKey, isJson, parseJsonEnvelope, type RawJson } from './json-syntax.ts'
+import {
+  hasLongKey,
+  isJson,
+  parseJsonEnvelope,
+  parseJsonEnvelopeInSteps,
+  type RawJson,
+} from './json-syntax.ts'
 
 /** Returns the parsed value, or undefined after a syntax error. */
 function attempt(parse: () => unknown): unknown {
@@ -76,4 +82,15 @@ it.each([
   ['{"LONG', false],
 ])('checks %j for a long key', (json, expected) => {
   expect(hasLongKey(Buffer.from(json.replaceAll('LONG', 'k'.repeat(16_001))))).toBe(expected)
+})
+
+it('pauses within a long string or array, and allows other scans meanwhile', () => {
+  for (const long of [`"${'\\"é'.repeat(150_000)}"`, `[${'1,'.repeat(300_000)}1]`]) {
+    const steps = parseJsonEnvelopeInSteps(Buffer.from(`{"payload":{"a":[${long}]}}`), ['payload'])
+    let step = steps.next()
+    let pauseCount = 0
+    for (; !step.done; step = steps.next()) pauseCount += Number(isJson(Buffer.from('[[[{"b":1}]]]')))
+    expect(pauseCount).toBeGreaterThanOrEqual(2)
+    expect((step.value as { payload: RawJson }).payload.bytes.length).toBe(Buffer.byteLength(long) + 8)
+  }
 })

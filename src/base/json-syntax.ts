@@ -2,6 +2,7 @@ import { isUtf8 } from 'node:buffer'
 import { getOrCreate } from './collections.ts'
 import { exactNumber, unquoteJson } from './exact-json.ts'
 import type { JsonPath } from './json-path.ts'
+import { runSteps, type Steps } from './time-slice.ts'
 
 const QUOTE = 0x22
 const BACKSLASH = 0x5c
@@ -23,6 +24,8 @@ const ESCAPES = new Set(Buffer.from('"\\/bfnrt'))
 const HEX_DIGITS = new Set(Buffer.from('0123456789abcdefABCDEF'))
 const LITERALS = new Map(['true', 'false', 'null'].map((word) => [word.charCodeAt(0), word]))
 const INVALID = -1
+/** The bytes that a scan handles between two pauses, which takes a few milliseconds at most. */
+export const SCAN_STEP_BYTES = 256 * 1024
 
 /**
  * The longest object key in JSON that the broker parses. V8 keeps all keys in one table, and hashes those of over
@@ -121,8 +124,9 @@ export interface RawJson {
 const ENVELOPE_DEPTH_MAX = 8
 const ENVELOPE_VALUES_MAX = 16_000
 const ENVELOPE_KEYS_MAX = 1_000
+const ENVELOPE_BYTES_MAX = 1024 * 1024
 const PLAIN_KEYS_MAX = 12
-/** The stack of `scanValue`, which is reused unless a value is nested more deeply. */
+/** The stack of `scanValue`, which is reused unless a value is nested more deeply or its scan pauses. */
 const OPENERS = new Int32Array(16)
 
 /**
@@ -133,7 +137,14 @@ const OPENERS = new Int32Array(16)
  * @throws RangeError if `exactNumber` rejects a number in the rest
  */
 export function parseJsonEnvelope(bytes: Buffer, rawFields: readonly string[]): unknown {
+  return runSteps(parseJsonEnvelopeInSteps(bytes, rawFields))
+}
+
+/** Like `parseJsonEnvelope`, but pauses after about every `SCAN_STEP_BYTES`. */
+export function* parseJsonEnvelopeInSteps(bytes: Buffer, rawFields: readonly string[]): Steps<unknown> {
   let at = 0
+  let rawBytes = 0
+  let pauseAt = SCAN_STEP_BYTES
   let valueCount = 0
   const keys = new Set<string>()
   /** The first keys that are ASCII and have no escapes. The items of a batch reuse these strings. */
@@ -148,16 +159,23 @@ export function parseJsonEnvelope(bytes: Buffer, rawFields: readonly string[]): 
     at++
     return true
   }
-  function raw(): RawJson {
+  function* raw(): Steps<RawJson> {
     const start = skipWhitespace(bytes, at)
-    const { end, depth } = scanValue(bytes, start) ?? fail()
+    const { end, depth } = (yield* scanValue(bytes, start)) ?? fail()
     at = end
+    rawBytes += end - start
+    if (at > pauseAt) {
+      pauseAt = at + SCAN_STEP_BYTES
+      yield
+    }
     return { bytes: bytes.subarray(start, end), depth }
   }
   function scalar(field: string): unknown {
     const start = skipWhitespace(bytes, at)
     const end = skipScalar(bytes, start)
     if (end === INVALID) fail()
+    if (end - rawBytes > ENVELOPE_BYTES_MAX)
+      fail(`more than ${ENVELOPE_BYTES_MAX} bytes of other fields than ${rawFields.join(' and ')}`)
     at = end
     return parseScalar(bytes.utf8Slice(start, end), field)
   }
@@ -174,32 +192,31 @@ export function parseJsonEnvelope(bytes: Buffer, rawFields: readonly string[]): 
     if (plainKeys.length < PLAIN_KEYS_MAX && at - start === name.length + 2) plainKeys.push(name)
     return name
   }
-  function eachEntry(opener: number, readEntry: () => void): void {
-    if (accept(opener + CLOSER_OFFSET)) return
-    do {
-      if (++valueCount > ENVELOPE_VALUES_MAX) fail(`more than ${ENVELOPE_VALUES_MAX} values`)
-      readEntry()
-    } while (accept(COMMA))
-    if (!accept(opener + CLOSER_OFFSET)) fail()
+  /** Moves to the next entry of an array or object. Returns false at its end. */
+  function hasEntry(opener: number, isFirst: boolean): boolean {
+    if (accept(opener + CLOSER_OFFSET)) return false
+    if (!isFirst && !accept(COMMA)) fail()
+    if (++valueCount > ENVELOPE_VALUES_MAX) fail(`more than ${ENVELOPE_VALUES_MAX} values`)
+    return true
   }
-  function value(depth: number, field: string): unknown {
+  function* value(depth: number, field: string): Steps<unknown> {
     if (depth > ENVELOPE_DEPTH_MAX) fail(`more than ${ENVELOPE_DEPTH_MAX} levels of nesting`)
     if (accept(OPENING_BRACKET)) {
       const array: unknown[] = []
-      eachEntry(OPENING_BRACKET, () => array.push(value(depth + 1, field)))
+      while (hasEntry(OPENING_BRACKET, array.length === 0)) array.push(yield* value(depth + 1, field))
       return array
     }
     if (!accept(OPENING_BRACE)) return scalar(field)
     const object: Record<string, unknown> = {}
-    eachEntry(OPENING_BRACE, () => {
+    for (let isFirst = true; hasEntry(OPENING_BRACE, isFirst); isFirst = false) {
       const name = key()
       if (!accept(COLON)) fail()
-      object[name] = rawFields.includes(name) ? raw() : value(depth + 1, name)
-    })
+      object[name] = yield* rawFields.includes(name) ? raw() : value(depth + 1, name)
+    }
     return object
   }
 
-  const root = value(0, '')
+  const root = yield* value(0, '')
   return skipWhitespace(bytes, at) === bytes.length ? root : fail()
 }
 
@@ -218,7 +235,7 @@ function isQuoted(bytes: Buffer, start: number, text: string): boolean {
 }
 
 function scanDocument(bytes: Buffer, depthMax: number, ends?: Int32Array): boolean {
-  const value = scanValue(bytes, 0, ends)
+  const value = runSteps(scanValue(bytes, 0, ends))
   if (value === null || value.depth > depthMax) return false
   return skipWhitespace(bytes, value.end) === bytes.length && isUtf8(bytes)
 }
@@ -227,49 +244,81 @@ function scanDocument(bytes: Buffer, depthMax: number, ends?: Int32Array): boole
  * Returns the end and nesting depth of the JSON value that starts at `from`, or null if it is invalid. Stores
  * the end of each array and object in `ends`, at the position of its opening bracket.
  */
-function scanValue(bytes: Buffer, from: number, ends?: Int32Array): { end: number; depth: number } | null {
-  let openers = OPENERS
-  let openCount = 0
-  let depth = 0
-  for (let at = from; at !== INVALID; ) {
-    at = skipWhitespace(bytes, at)
-    const first = bytes[at]
-    if (first === OPENING_BRACE || first === OPENING_BRACKET) {
-      if (openCount === openers.length) openers = doubled(openers)
-      openers[openCount++] = at
-      depth = Math.max(depth, openCount)
-      at = skipWhitespace(bytes, at + 1)
-      if (bytes[at] !== first + CLOSER_OFFSET) {
-        if (first === OPENING_BRACE) at = skipName(bytes, at)
-        continue
-      }
-    } else at = skipScalar(bytes, at)
-    if (at === INVALID) return null
-    for (; openCount > 0; openCount--, at++) {
-      at = skipWhitespace(bytes, at)
-      const start = openers[openCount - 1]!
-      if (bytes[at] !== bytes[start]! + CLOSER_OFFSET) break
-      if (ends !== undefined) ends[start] = at + 1
-    }
-    if (openCount === 0) return { end: at, depth }
-    if (bytes[at++] !== COMMA) return null
-    if (bytes[openers[openCount - 1]!] === OPENING_BRACE) at = skipName(bytes, skipWhitespace(bytes, at))
+function* scanValue(bytes: Buffer, from: number, ends?: Int32Array): Steps<Scan | null> {
+  const scan: Scan = { end: from, depth: 0, openers: OPENERS, openCount: 0, next: 'value', isInString: false }
+  while (scanStep(bytes, scan, ends)) {
+    if (scan.next === 'end') return scan
+    if (scan.openers === OPENERS) scan.openers = doubled(OPENERS)
+    yield
   }
   return null
+}
+
+/** The progress of `scanValue`. */
+interface Scan {
+  end: number
+  depth: number
+  /** The positions of the open arrays and objects. */
+  openers: Int32Array
+  openCount: number
+  next: 'value' | 'key' | 'end'
+  /** Whether the next value or key is a string that has begun. */
+  isInString: boolean
+}
+
+/** Continues a scan for about `SCAN_STEP_BYTES`. Returns false if the JSON is invalid. */
+function scanStep(bytes: Buffer, scan: Scan, ends?: Int32Array): boolean {
+  const pauseAt = scan.end + SCAN_STEP_BYTES
+  while (scan.end < pauseAt && scan.next !== 'end') {
+    let at = scan.isInString ? scan.end : skipWhitespace(bytes, scan.end)
+    const first = bytes[at]
+    if (scan.isInString || first === QUOTE) {
+      at = skipCharacters(bytes, scan.isInString ? at : at + 1, pauseAt)
+      if (at === INVALID) return false
+      scan.isInString = bytes[at] !== QUOTE
+      scan.end = scan.isInString ? at : skipAfterToken(bytes, at + 1, scan, ends)
+    } else if (scan.next === 'key') return false
+    else if (first === OPENING_BRACE || first === OPENING_BRACKET) scan.end = enter(bytes, at, scan, ends)
+    else scan.end = skipAfterToken(bytes, skipScalar(bytes, at), scan, ends)
+    if (scan.end === INVALID) return false
+  }
+  return true
+}
+
+/** Opens the array or object at `from`. Returns the position of the next token, or `INVALID`. */
+function enter(bytes: Buffer, from: number, scan: Scan, ends?: Int32Array): number {
+  if (scan.openCount === scan.openers.length) scan.openers = doubled(scan.openers)
+  scan.openers[scan.openCount++] = from
+  scan.depth = Math.max(scan.depth, scan.openCount)
+  const at = skipWhitespace(bytes, from + 1)
+  if (bytes[at] === bytes[from]! + CLOSER_OFFSET) return skipAfterToken(bytes, at, scan, ends)
+  if (bytes[from] === OPENING_BRACE) scan.next = 'key'
+  return at
+}
+
+/** Skips the colon after a key, or the closing brackets and the comma after a value. Returns the next position, or `INVALID`. */
+function skipAfterToken(bytes: Buffer, from: number, scan: Scan, ends?: Int32Array): number {
+  if (from === INVALID) return INVALID
+  for (let at = from; ; at++, scan.openCount--) {
+    if (scan.openCount === 0) {
+      scan.next = 'end'
+      return at
+    }
+    at = skipWhitespace(bytes, at)
+    const isKey = scan.next === 'key'
+    const start = scan.openers[scan.openCount - 1]!
+    if (isKey || bytes[at] !== bytes[start]! + CLOSER_OFFSET) {
+      scan.next = !isKey && bytes[start] === OPENING_BRACE ? 'key' : 'value'
+      return bytes[at] === (isKey ? COLON : COMMA) ? at + 1 : INVALID
+    }
+    if (ends !== undefined) ends[start] = at + 1
+  }
 }
 
 function doubled(stack: Int32Array) {
   const larger = new Int32Array(2 * stack.length)
   larger.set(stack)
   return larger
-}
-
-/** Skips a JSON object key and its colon. Returns the position after the colon, or `INVALID`. */
-function skipName(bytes: Buffer, from: number): number {
-  const end = bytes[from] === QUOTE ? skipString(bytes, from) : INVALID
-  if (end === INVALID) return INVALID
-  const at = skipWhitespace(bytes, end)
-  return bytes[at] === COLON ? at + 1 : INVALID
 }
 
 function skipScalar(bytes: Buffer, from: number): number {
@@ -283,9 +332,15 @@ function skipScalar(bytes: Buffer, from: number): number {
 }
 
 function skipString(bytes: Buffer, from: number): number {
-  for (let at = from + 1; at < bytes.length; at++) {
+  const at = skipCharacters(bytes, from + 1, bytes.length)
+  return at === INVALID ? INVALID : at + 1
+}
+
+/** Returns the position of a string's closing quote, or of its first character from `pauseAt` on, or `INVALID`. */
+function skipCharacters(bytes: Buffer, from: number, pauseAt: number): number {
+  for (let at = from; at < bytes.length; at++) {
     const byte = bytes[at]!
-    if (byte === QUOTE) return at + 1
+    if (byte === QUOTE || at >= pauseAt) return at
     if (byte < 0x20) return INVALID
     if (byte !== BACKSLASH || ESCAPES.has(bytes[++at]!)) continue
     if (bytes[at] !== LOWER_U) return INVALID

@@ -46,6 +46,11 @@ export interface HttpRequest<Path = ParameterValues, Query = ParameterValues, Bo
    * the route has `isPlain`.
    */
   readonly flushed?: () => Promise<void>
+  /**
+   * Waits for the memory of a large response, whose body must then be a Buffer. Absent if the route has `isPlain`.
+   * @throws ProblemError if the wait is too long
+   */
+  readonly reserveResponse?: (bytes: number) => Promise<void>
   /** The port that the client connected to. Set only if the route has `isPlain`. */
   readonly localPort?: number | undefined
   /** Fires if the client disconnects before the response is sent. */
@@ -187,6 +192,11 @@ export interface HttpRoute extends HttpRouteSchema {
   readonly rejectsFencing?: boolean
   /** A larger body is rejected before it is parsed. `http.request.max.bytes` applies too. */
   readonly bodyBytesMax?: number
+  /**
+   * Returns the size limit of one of the `rawJsonFields`, and a hint on how to raise it. The body may be 1 MiB larger,
+   * whatever `http.request.max.bytes` is.
+   */
+  readonly valueLimit?: () => { readonly bytes: number; readonly hint: string }
   /**
    * If true, responses have an ETag and the route supports If-Match and If-None-Match. See
    * `conditional-requests.ts`.

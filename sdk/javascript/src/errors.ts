@@ -50,7 +50,7 @@ export class InvalidRequestError extends MillraceError {
   }
 }
 
-/** A job's payload or result exceeds 256 KiB as JSON, or a request exceeds 1 MiB. */
+/** A job's payload exceeds `service.value.bytes.max` (16 MiB by default), or a request is too large. */
 export class PayloadTooLargeError extends InvalidRequestError {
   static {
     nameError(PayloadTooLargeError, 'PayloadTooLargeError')

@@ -117,7 +117,7 @@ describe('batching', () => {
     const outcomes = await outcomesOf([
       jobs.enqueue(name, new Map()),
       jobs.enqueue(name, 1, { priority: -256 }),
-      jobs.enqueue(name, '€'.repeat(90_000)),
+      jobs.enqueue(name, '€'.repeat(5_600_000)),
       ...range(6).map(() => jobs.enqueue(name, '€'.repeat(80_000))),
     ])
     expect(outcomes).toEqual([

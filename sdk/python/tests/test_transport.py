@@ -65,7 +65,7 @@ async def test_an_exceeded_cap_is_not_retried(client: AsyncMillrace, broker: Fak
 
 async def test_payloads_are_checked_before_sending(client: AsyncMillrace, broker: FakeBroker) -> None:
     with pytest.raises(PayloadTooLargeError):
-        await client.jobs.enqueue("mail", "é" * 131072)
+        await client.jobs.enqueue("mail", "é" * 2**25)
     with pytest.raises(InvalidRequestError):
         await client.jobs.enqueue("mail", float("nan"))
     assert not broker.received

@@ -305,7 +305,7 @@ def test_the_error_names_the_part_that_would_change() -> None:
 
 @pytest.mark.parametrize(
     ("hint", "result"),
-    [(Charge | Payout, Payout(Decimal(1))), (str, "x" * 300_000)],
+    [(Charge | Payout, Payout(Decimal(1))), (str, "x" * 2**26)],
     ids=["changed", "large"],
 )
 def test_a_dropped_result_is_an_error_for_every_reader(hint: object, result: object) -> None:

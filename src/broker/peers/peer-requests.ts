@@ -1,6 +1,8 @@
+import { Unpackr } from 'msgpackr'
 import { AssertionError } from '../../base/assert.ts'
 import { addTo, getOrCreate } from '../../base/collections.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
+import { packLarge } from '../../base/message-pack.ts'
 import {
   isBoundedString,
   isIntegerAtLeast,
@@ -33,6 +35,8 @@ const NON_MEMBER_BODY_BYTES_MAX = 1024 * 1024
 /** A message up to this size is its frame's header. A larger one is the payload, which is sent without a copy. */
 const INLINE_BYTES_MAX = 8 * 1024
 const EMPTY_HEADER = packr.pack([])
+/** Decodes a message that has its own buffer. Its Buffers are views, so a handler must copy a small one to keep it. */
+const inPlaceUnpackr = new Unpackr({ useRecords: false, int64AsType: 'number' })
 /** The feature of a broker that accepts a forwarded message in parts, up to SERVICE_MESSAGE_BYTES_MAX. */
 export const PARTS_FEATURE = 'parts'
 
@@ -186,7 +190,7 @@ export class PeerRequests implements RequesterConnection {
           `cannot send the ${name} request: too many inter-broker requests are in flight`,
         )
       const id = ++this.#lastId
-      const message = encodeMessage([id, name, body, queue])
+      const message = packLarge(packr, [id, name, body, queue])
       if (message.length > this.#bodyBytesMax(queue))
         throw new PeerRequestError('too-large', `the inter-broker ${name} request is too large`)
       const environment = this.#environment
@@ -217,7 +221,11 @@ export class PeerRequests implements RequesterConnection {
   /** Handles an incoming request, response, failure or part frame. */
   handleFrame(frame: Frame): void {
     if (frame.kind === TRANSPORT_FRAME_KINDS.part) this.#handlePart(frame)
-    else this.#handleMessage(frame)
+    else
+      this.#handleMessage(
+        frame.kind,
+        frame.bytes.length === 0 ? frame.fields : decodeMessage(frame.bytes, packr),
+      )
   }
 
   #handlePart({ fields: [kind, id, totalBytes], bytes, release }: Frame): void {
@@ -236,11 +244,10 @@ export class PeerRequests implements RequesterConnection {
     release?.()
     if (partial.end < partial.message.length) return
     this.#partial.delete(key)
-    this.#handleMessage({ kind, fields: [], bytes: partial.message, release: null })
+    this.#handleMessage(kind, decodeMessage(partial.message, inPlaceUnpackr))
   }
 
-  #handleMessage({ kind, fields, bytes }: Frame): void {
-    const [id, second, third, client] = bytes.length === 0 ? fields : decodeMessage(bytes)
+  #handleMessage(kind: number, [id, second, third, client]: readonly unknown[]): void {
     if (!isIntegerAtLeast(id, 1)) throw new FrameError('an inter-broker request or response has no id')
     if (kind === TRANSPORT_FRAME_KINDS.request) {
       if (!isBoundedString(second, NAME_LENGTH_MAX))
@@ -301,7 +308,7 @@ export class PeerRequests implements RequesterConnection {
 
   #respond(id: number, name: string, result: unknown, queue: string | null): void {
     try {
-      const response = encodeMessage([id, result])
+      const response = packLarge(packr, [id, result])
       if (response.length > this.#bodyBytesMax(queue))
         this.#reject(id, 'too-large', `the response to the inter-broker ${name} request is too large`)
       else if (queue === null) this.#sendResponseFrame(TRANSPORT_FRAME_KINDS.response, response)
@@ -381,20 +388,13 @@ function inFlightMaxOf(client: string | null): number {
   return client === null ? OUTSTANDING_MAX : FORWARDED_MAX
 }
 
-function encodeMessage(fields: readonly unknown[]): Buffer {
-  const message = packr.pack(fields)
-  // The encoder would keep its grown buffer, which is several times the size of the message.
-  if (message.length > NON_MEMBER_BODY_BYTES_MAX) packr.useBuffer(Buffer.allocUnsafeSlow(INLINE_BYTES_MAX))
-  return message
-}
-
 /**
  * Decodes a message that was sent as a frame's payload.
  * @throws FrameError if the message is malformed.
  */
-function decodeMessage(bytes: Buffer): readonly unknown[] {
+function decodeMessage(bytes: Buffer, unpackr: Unpackr): readonly unknown[] {
   try {
-    const message: unknown = packr.unpack(bytes)
+    const message: unknown = unpackr.unpack(bytes)
     return Array.isArray(message) ? message : []
   } catch {
     throw new FrameError('an inter-broker request or response has a malformed body')

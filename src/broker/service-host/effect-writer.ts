@@ -1,6 +1,7 @@
 import { rethrowAssertion } from '../../base/assert.ts'
 import type { Environment } from '../../base/environment.ts'
 import { either, integerInRange, nullOr, objectOf, oneOf } from '../../base/peer-schemas.ts'
+import { LARGE_VALUE_BYTES } from '../../model/broker/large-values.ts'
 import { isDrainingOutput } from '../../model/broker/write-fence.ts'
 import { AUDIT_TOPIC } from '../../model/security/audit-topic.ts'
 import {
@@ -83,10 +84,12 @@ export class EffectWriter implements EffectTargets {
   async deliver(target: PartitionId, batch: Buffer): Promise<OutputProduceResult> {
     const topic = this.#metadata.image.topicsById.get(target.topicId)?.name
     const { topicId, partition } = target
+    // Only a request with a queue is sent in parts.
+    const queue = batch.length > 2 * LARGE_VALUE_BYTES ? DELIVER_EFFECT_REQUEST : undefined
     const forwarded =
       topic === undefined
         ? null
-        : this.#calls?.request(DELIVER_EFFECT_REQUEST, topic, partition, batch, topicId)
+        : this.#calls?.request(DELIVER_EFFECT_REQUEST, topic, partition, batch, topicId, queue)
     if (forwarded === null || forwarded === undefined) return this.#deliverLocally(target, batch)
     const response = await forwarded
     return isResult(response) ? response : UNAVAILABLE

@@ -37,7 +37,10 @@ export async function jobList(
       { title: 'PRIORITY', numeric: true, value: (job) => job.priority },
       { title: 'ATTEMPTS', numeric: true, value: (job) => job.attempt },
       { title: 'ENQUEUED-AT', value: (job) => job.enqueued_at },
-      { title: 'PAYLOAD', value: (job) => shorten(stringifyJson(job.payload)) },
+      {
+        title: 'PAYLOAD',
+        value: (job) => (job.payload_omitted ? '(large)' : shorten(stringifyJson(job.payload))),
+      },
       { title: 'ERROR', value: (job) => job.error && shorten(job.error) },
     ],
   })

@@ -250,10 +250,10 @@ it('replaces a debounced job', async () => {
 it('completes a job whose output is too large to save', async () => {
   await cli('queue set verbose')
   const [id] = (await cli('job enqueue verbose 1')).lines
-  const { notes } = await cli("job worker verbose --run 'seq 100000' --save-output --count 1")
+  const { notes } = await cli("job worker verbose --run 'seq 2500000' --save-output --count 1")
   expect(notes[1]).toContain('completed without its output')
   expect(jsonOf(await cli(`job describe verbose ${id} --json`))).toMatchObject([
-    { state: 'completed', error: expect.stringContaining('too large') },
+    { state: 'completed', error: expect.stringContaining('service.value.bytes.max') },
   ])
 })
 

@@ -4,7 +4,7 @@ import { HungHandlerError, MillraceError, QueueNotFoundError } from '../../../sd
 import type { LeasedJob } from '../../../sdk/javascript/src/generated/models.ts'
 import type { LeasedJobs } from '../../../sdk/javascript/src/generated/paths.ts'
 import { Worker } from '../../../sdk/javascript/src/services/worker.ts'
-import { PAYLOAD_BYTES_MAX, parseObject } from '../../../sdk/javascript/src/transport/encoding.ts'
+import { JOB_VALUE_BYTES_MAX, parseObject } from '../../../sdk/javascript/src/transport/encoding.ts'
 import { Transport } from '../../../sdk/javascript/src/transport/transport.ts'
 import { messageOf } from '../../base/errors.ts'
 import { extractRawJson } from '../../base/json-syntax.ts'
@@ -104,8 +104,7 @@ class ShellWorker {
         onError: (error) =>
           io.log(messageOf(error) + (error instanceof HungHandlerError ? '' : '; retrying')),
         onOutcome({ id }, state, error) {
-          const note =
-            state === 'completed' && error ? ' without its output, which exceeds 256 KiB as JSON' : ''
+          const note = state === 'completed' && error ? ' without its output, which could not be stored' : ''
           void output.status({ id, state }, `${id} ${state}${note}`)
         },
       },
@@ -131,7 +130,7 @@ class ShellWorker {
     const graceMs = Math.min(lease * GRACE_FRACTION, GRACE_MS_MAX)
     let stdout = ''
     const collect = (text: string): void => {
-      if (stdout.length <= PAYLOAD_BYTES_MAX) stdout += text
+      if (stdout.length <= JOB_VALUE_BYTES_MAX) stdout += text
     }
     let stderr = Buffer.alloc(0)
     const exited = runChildProcess(io, {
@@ -199,7 +198,7 @@ export function defineWorkerCommand(command: CliCommand): void {
       collectStrings,
     )
     .option('--concurrency <count>', 'maximum number of commands that run at the same time', parseCount, 1)
-    .option('--save-output', "store the command's stdout as the job's result (dropped above 256 KiB)")
+    .option('--save-output', "store the command's stdout as the job's result (up to 16 MiB by default)")
     .addOption(
       new Option(
         '--lease <duration>',

@@ -1,5 +1,6 @@
+import type { ByteBudget } from '../../base/byte-budget.ts'
 import type { ErrorBoundary, GuardedConnection } from '../../base/error-boundary.ts'
-import type { EvictableConnection } from './admission-control.ts'
+import type { AdmissionControl, EvictableConnection } from './admission-control.ts'
 import type { UsageAccount } from './usage-account.ts'
 
 /**
@@ -15,6 +16,8 @@ export const MEMORY_LIMIT_NAME = 'endpoint.request.memory.max.bytes'
 interface SlotOwner {
   readonly errorBoundary: ErrorBoundary
   readonly unauthenticated: UsageAccount
+  readonly admission: AdmissionControl
+  readonly largeBodies: ByteBudget
   logIn(slot: ClientSlot, user: string): string | null
   remove(slot: ClientSlot): void
   removeAccountIfUnused(account: UsageAccount): void

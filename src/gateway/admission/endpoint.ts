@@ -1,4 +1,5 @@
 import { ByteAccount } from '../../base/byte-account.ts'
+import { ByteBudget } from '../../base/byte-budget.ts'
 import type { DescriptorBudget } from '../../base/descriptor-budget.ts'
 import { ErrorBoundary, type ErrorBoundaryOptions } from '../../base/error-boundary.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
@@ -65,6 +66,7 @@ export class Endpoint implements EndpointState {
   readonly admission: AdmissionControl
   readonly errorBoundary: ErrorBoundary
   readonly memory: ByteAccount
+  readonly largeBodies: ByteBudget
   readonly waiting: ByteAccount
   readonly waitingPerUserMax: number
   readonly unauthenticated: UsageAccount
@@ -87,6 +89,7 @@ export class Endpoint implements EndpointState {
     this.memory = new ByteAccount(this.admission.limits[MEMORY_LIMIT_NAME])
     this.waiting = new ByteAccount(limits.waitingMax ?? 0)
     this.waitingPerUserMax = limits.waitingPerUserMax ?? 0
+    this.largeBodies = new ByteBudget(this.memory.capacityBytes)
     this.unauthenticated = new UsageAccount(this, null)
     this.admission.endpoints.push(this)
   }

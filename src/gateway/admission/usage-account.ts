@@ -1,4 +1,5 @@
 import { ByteAccount } from '../../base/byte-account.ts'
+import { ByteBudget } from '../../base/byte-budget.ts'
 import { getOrCreate, sumBy } from '../../base/collections.ts'
 import type { TrafficDirection, UserQuotas, UserTraffic } from '../../model/broker/user-traffic.ts'
 import type { AdmissionControl, EndpointState, EvictableConnection } from './admission-control.ts'
@@ -29,6 +30,8 @@ export class UsageAccount implements UserTraffic {
   readonly memory: ByteAccount
   /** The accounts that `waiting` has returned, by kind. */
   readonly waitingByKind = new Map<string, ByteAccount>()
+  /** See `reserveLargeBody`. */
+  readonly largeBodies: ByteBudget
   readonly #endpoint: AccountOwner
   #userQuotas: UserQuotas | null = null
 
@@ -36,6 +39,7 @@ export class UsageAccount implements UserTraffic {
     this.#endpoint = endpoint
     this.user = user
     this.memory = createUserShare(endpoint.memory, endpoint.memory.capacityBytes / 2)
+    this.largeBodies = new ByteBudget(this.memory.capacityBytes)
     this.queue = new FairQueue(endpoint.admission, (ms) => this.chargeTime(ms))
   }
 

@@ -10,18 +10,25 @@ import {
 import type { Environment } from '../../base/environment.ts'
 import type { ErrorBoundary } from '../../base/error-boundary.ts'
 import { attachSources } from '../../base/exact-json.ts'
-import { hasLongKey, JSON_KEY_BYTES_MAX, parseJsonEnvelope } from '../../base/json-syntax.ts'
+import {
+  hasLongKey,
+  JSON_KEY_BYTES_MAX,
+  parseJsonEnvelopeInSteps,
+  SCAN_STEP_BYTES,
+} from '../../base/json-syntax.ts'
 import { type Steps, TimeSlice } from '../../base/time-slice.ts'
 import { ProblemError } from '../../endpoint/http-problem.ts'
 import type { HttpRequest, HttpResponse, HttpRoute } from '../../endpoint/http-route.ts'
+import { VALUE_BYTES_CEILING } from '../../model/broker/large-values.ts'
 import { createPermissionCheck, createVisibilityCheck } from '../../model/security/permissions.ts'
 import { MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
 import { UNIT_BYTES } from '../admission/fair-queue.ts'
 import { parseFencingHeaders } from './fencing-headers.ts'
 import type { HttpAuthentication } from './http-authentication.ts'
 import type { HttpExchange } from './http-connection.ts'
-import { parseIdempotencyKey } from './idempotency.ts'
+import { digestEnvelope, parseIdempotencyKey } from './idempotency.ts'
 import { estimateJsonHeapBytes } from './json-heap-size.ts'
+import { reserveLargeBody, SMALL_BODY_BYTES_MAX } from './large-bodies.ts'
 import {
   gatewayProblemResponse,
   httpProblemError,
@@ -63,11 +70,8 @@ export interface FastifyRouter {
 const SMALL_RESPONSE_BYTES = 1_024
 /** From this size, parsing a request body and running its handler take separate time slices. */
 const LARGE_BODY_BYTES = 256 * 1_024
-/**
- * The maximum body size of a route with `rawJsonFields`, even if `http.request.max.bytes` is higher. Such a
- * body is stored atomically, so it must fit in one batch of a service's log.
- */
-const RAW_BODY_BYTES_MAX = 1_024 * 1_024
+/** The request memory of a large body that waits to be read. Node reads ahead this far. */
+const READ_AHEAD_BYTES = 128 * 1_024
 const EXCHANGE = Symbol('exchange')
 
 type RequestWithExchange = IncomingMessage & { [EXCHANGE]?: HttpExchange }
@@ -126,11 +130,15 @@ export async function createFastifyRouter(options: FastifyRouterOptions): Promis
       url: route.path,
       exposeHeadRoute: route.longPolls !== true,
       schema,
+      ...(route.valueLimit && { bodyLimit: VALUE_BYTES_CEILING + SMALL_BODY_BYTES_MAX }),
       validatorCompiler: compiler.forFastify,
       // The hooks take callbacks, because Fastify's support for promises costs several microseconds per request.
       onRequest(request, _reply, done) {
         exchangeOf(request).route = route
-        afterWarmUp(done)
+        const bytes = route.valueLimit ? Number(request.headers['content-length']) : 0
+        if (bytes > SMALL_BODY_BYTES_MAX)
+          admitLargeBody(exchangeOf(request), bytes).then(() => afterWarmUp(done), done)
+        else afterWarmUp(done)
       },
       preValidation(request, _reply, done) {
         request.params = coerceParameters(request.params, route.parameters)
@@ -207,6 +215,10 @@ function registerErrorHandler(
     if (problem === 'unsupported-media-type')
       return send(reply, gatewayProblemResponse(problem, JSON_REQUIRED))
     if (problem === undefined) return send(reply, internalErrorResponse(error, request.url, errorBoundary))
+    const { route } = exchangeOf(request)
+    const ownError =
+      problem === 'body-too-large' && route?.valueLimit && bodySizeError(route, Number.POSITIVE_INFINITY)
+    if (ownError) return send(reply, ownError.response)
     const detail = bodyErrorMessage(error.code, limit) ?? error.message
     return send(reply, gatewayProblemResponse(problem, detail))
   })
@@ -233,12 +245,22 @@ function parseJsonInSlices(app: FastifyInstance): void {
       if (memory.usedBytes > memory.capacityBytes) {
         slot.recordRejection(MEMORY_LIMIT_NAME)
         done(new ProblemError(memoryLimitResponse()))
-      } else
-        parse(request, body, (error, value: unknown) => {
-          connection.chargeMemory(exchange, estimateJsonHeapBytes(value))
-          if (body.length < LARGE_BODY_BYTES) done(error, value)
-          else runInLaterSlice(exchange, body.length, () => done(error, value))
-        })
+      } else resume()
+    }
+    const steps = parse(request, body)
+    const resume = (): void => {
+      let step: IteratorResult<void, unknown>
+      try {
+        step = steps.next()
+      } catch (error) {
+        done(error as Error)
+        return
+      }
+      const { value } = step
+      if (step.done) connection.chargeMemory(exchange, estimateJsonHeapBytes(value))
+      if (!step.done) runInLaterSlice(exchange, SCAN_STEP_BYTES, resume)
+      else if (body.length < LARGE_BODY_BYTES) done(null, value)
+      else runInLaterSlice(exchange, body.length, () => done(null, value))
     }
     if (slot.account.queue.isRunning && bodyBytes > 0) run()
     else runInLaterSlice(exchange, body.length, run)
@@ -261,40 +283,70 @@ function runInLaterSlice(
 /** Returns a body parser that leaves a route's `rawJsonFields` unparsed, and keeps the text of other opaque JSON. */
 function createJsonParser(app: FastifyInstance) {
   const parseAll = app.getDefaultJsonParser('error', 'error')
-  return (
-    request: FastifyRequest,
-    sent: Buffer,
-    done: (error: Error | null, value?: unknown) => void,
-  ): void => {
+  return function* (request: FastifyRequest, sent: Buffer): Steps<unknown> {
     // A parser may ignore a byte order mark (RFC 8259, section 8.1). `curl -d @file` sends the file's.
     const body = sent[0] === 0xef && sent[1] === 0xbb && sent[2] === 0xbf ? sent.subarray(3) : sent
-    const { rawJsonFields, bodyBytesMax = rawJsonFields && RAW_BODY_BYTES_MAX } = exchangeOf(request).route!
-    if (bodyBytesMax !== undefined && body.length > bodyBytesMax) {
-      const detail = `the request body exceeds this operation's limit of ${bodyBytesMax} bytes: send smaller batches`
-      done(httpProblemError('body-too-large', detail))
-      return
-    }
+    const exchange = exchangeOf(request)
+    const { rawJsonFields } = exchange.route!
+    let error: Error | null = bodySizeError(exchange.route!, body.length)
+    if (error !== null) throw error
     let value: unknown
-    let error: Error | null = null
     try {
       if (!isUtf8(body)) throw new SyntaxError('invalid UTF-8')
-      if (rawJsonFields !== undefined && body.length > 0) value = parseJsonEnvelope(body, rawJsonFields)
-      else if (hasLongKey(body)) throw new SyntaxError(`a key is longer than ${JSON_KEY_BYTES_MAX} bytes`)
-      if (rawJsonFields === undefined) {
-        const text = body.toString()
-        // This parser is synchronous.
-        void parseAll(request, text, (failure, parsed) => {
-          error = failure
-          value = parsed
-        })
-        if (error === null) attachSources(value, text)
+      if (rawJsonFields !== undefined) {
+        if (body.length > 0) value = yield* parseJsonEnvelopeInSteps(body, rawJsonFields)
+        const needsDigest = body.length > SMALL_BODY_BYTES_MAX && 'idempotency-key' in request.headers
+        exchange.rawBody = needsDigest ? yield* digestEnvelope(value, rawJsonFields) : body
+        return value
       }
+      if (hasLongKey(body)) throw new SyntaxError(`a key is longer than ${JSON_KEY_BYTES_MAX} bytes`)
+      const text = body.toString()
+      // This parser is synchronous.
+      void parseAll(request, text, (failure, parsed) => {
+        error = failure
+        value = parsed
+      })
+      if (error === null) return attachSources(value, text)
     } catch (cause) {
       error = httpProblemError('bad-request', `cannot parse the request body: ${(cause as Error).message}`)
     }
-    if (rawJsonFields !== undefined) exchangeOf(request).rawBody = body
-    done(error, value)
+    throw error
   }
+}
+
+/**
+ * Checks a route's own size limit. A body with `rawJsonFields` has one even if `http.request.max.bytes` is higher,
+ * because it is stored atomically, in one batch of a service's log.
+ */
+function bodySizeError(
+  { rawJsonFields, bodyBytesMax, valueLimit }: HttpRoute,
+  bytes: number,
+): ProblemError | null {
+  if (bytes <= (bodyBytesMax ?? (rawJsonFields ? SMALL_BODY_BYTES_MAX : bytes))) return null
+  const limit = valueLimit?.()
+  const bytesMax = bodyBytesMax ?? SMALL_BODY_BYTES_MAX + (limit?.bytes ?? 0)
+  if (bytes <= bytesMax) return null
+  const advice = limit
+    ? `a payload or result may have ${limit.bytes} bytes, and the rest 1 MiB: ${limit.hint}`
+    : 'send smaller batches'
+  return httpProblemError(
+    'body-too-large',
+    `the request body exceeds this operation's limit of ${bytesMax} bytes: ${advice}`,
+  )
+}
+
+/** Rejects a large request before its body is read, or waits for the body's memory. */
+async function admitLargeBody(exchange: HttpExchange, bytes: number): Promise<void> {
+  const error = bodySizeError(exchange.route!, bytes)
+  if (error !== null) throw error
+  const freedBytes = Math.max(0, exchange.chargedBodyBytes - READ_AHEAD_BYTES)
+  exchange.connection.chargeMemory(exchange, -freedBytes)
+  exchange.chargedBodyBytes -= freedBytes
+  await requireLargeMemory(exchange, bytes)
+}
+
+async function requireLargeMemory(exchange: HttpExchange, bytes: number): Promise<void> {
+  if (!(await reserveLargeBody(exchange, bytes))) throw new ProblemError(memoryLimitResponse())
 }
 
 function memoryLimitResponse(): HttpResponse {
@@ -423,6 +475,7 @@ function invokeRoute(
     query: request.query,
     body,
     traffic: exchange.connection.slot.account,
+    reserveResponse: (bytes: number) => requireLargeMemory(exchange, bytes),
     flushed: () => waitForFlush(exchange),
     headers: request.headers as Record<string, string>,
     createSignal: () => (signal ??= closedSignal(reply.raw)),

@@ -6,6 +6,7 @@ import type { HttpRoute } from '../../endpoint/http-route.ts'
 import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
 import { REQUEST_UNITS, UNIT_BYTES } from '../admission/fair-queue.ts'
 import { CLIENT_CLOSED_STATUS, type HttpRequestStats } from '../admission/http-request-stats.ts'
+import { reserveLargeBody, SMALL_BODY_BYTES_MAX } from './large-bodies.ts'
 
 /** The most requests that a client may send on a connection without waiting for responses. */
 const PIPELINED_REQUESTS_MAX = 100
@@ -43,8 +44,10 @@ export interface HttpExchange {
    * clients make valid requests fail.
    */
   readAheadBytes: number | null
-  /** The request body, if its route has `rawJsonFields`. */
-  rawBody?: Buffer
+  /** The request body, if its route has `rawJsonFields`. For a large body, the result of `digestEnvelope`. */
+  rawBody?: Buffer | string
+  /** See `reserveLargeBody`. Once this is set, the bytes of the body are not charged as request memory. */
+  largeReservation?: Promise<boolean>
   /** False if the request exceeded the memory limit. Its body is then discarded. */
   readonly isAdmitted: boolean
   /** The monotonic time at which the headers were parsed. */
@@ -208,10 +211,23 @@ export class HttpConnection {
       receivedBytes += piece === null ? headerBytesOf(request.rawTrailers) : piece.length
       pieceBytes += PIECE_BYTES_MIN
       if (piece !== null && exchange.readAheadBytes !== null) exchange.readAheadBytes += piece.length
-      const totalBytes = Math.max(receivedBytes - (exchange.readAheadBytes ?? 0), pieceBytes)
+      if (receivedBytes > SMALL_BODY_BYTES_MAX && !exchange.largeReservation)
+        this.#reserveChunkedBody(exchange)
+      const bodyBytes = exchange.largeReservation ? 0 : receivedBytes - (exchange.readAheadBytes ?? 0)
+      const totalBytes = Math.max(bodyBytes, pieceBytes)
       if (!this.#chargeBody(exchange, totalBytes)) this.#abort(MEMORY_LIMIT_NAME)
       return push.call(request, piece)
     }
+  }
+
+  /** Pauses a body of unknown size that turns out to be large, until there is memory for it. */
+  #reserveChunkedBody(exchange: HttpExchange): void {
+    const { request, response, route } = exchange
+    if (route?.valueLimit === undefined || response.headersSent) return
+    request.pause()
+    void reserveLargeBody(exchange, route.valueLimit().bytes).then((isReserved) =>
+      isReserved ? request.resume() : this.#socket.destroy(),
+    )
   }
 
   /** Raises the charge for a body to `totalBytes`. Returns false if that does not fit. */

@@ -1,8 +1,9 @@
 import { createHash } from 'node:crypto'
 import { stringifyJson } from '../../base/exact-json.ts'
 import { unorderedJsonHash } from '../../base/json-hash.ts'
-import type { RawJson } from '../../base/json-syntax.ts'
+import { type RawJson, SCAN_STEP_BYTES } from '../../base/json-syntax.ts'
 import { compareStrings } from '../../base/page-collector.ts'
+import type { Steps } from '../../base/time-slice.ts'
 import type { HttpRoute } from '../../endpoint/http-route.ts'
 import { type IdempotencyKey, SLOT_KEY } from '../../endpoint/idempotency-key.ts'
 import type { JsonSchema } from '../../endpoint/json-schemas.ts'
@@ -25,8 +26,8 @@ export const IDEMPOTENCY_KEY_SCHEMA: JsonSchema = {
 interface KeyedRequest {
   readonly url: string
   readonly body: unknown
-  /** The bytes of the body, if the route has `rawJsonFields`. */
-  readonly rawBody: Buffer | undefined
+  /** See `HttpExchange.rawBody`. */
+  readonly rawBody: Buffer | string | undefined
   readonly headers: Readonly<Record<string, unknown>>
 }
 
@@ -55,18 +56,40 @@ export function parseIdempotencyKey(
   const isRaw = rawBody !== undefined
   const hash = createHash('sha256').update(stringifyJson([route.method, url, isRaw ? null : body, ...sender]))
   // A slot's retry repeats the same bytes, which are faster to hash.
-  if (isRaw) hash.update(SLOT_KEY.test(key) ? rawBody : canonicalText(body ?? null, route.rawJsonFields!))
+  if (isRaw)
+    hash.update(
+      typeof rawBody === 'string' || SLOT_KEY.test(key)
+        ? rawBody
+        : canonicalText(body ?? null, route.rawJsonFields!),
+    )
   return { key, requestHash: hash.digest('base64url') }
 }
 
+/** Hashes a large JSON envelope. Unlike in a small one, the whitespace and order within its raw values count. */
+export function* digestEnvelope(envelope: unknown, rawFields: readonly string[]): Steps<string> {
+  const values: Buffer[] = []
+  const hash = createHash('sha256').update(
+    canonicalText(envelope, rawFields, (bytes) => values.push(bytes) && bytes.length),
+  )
+  for (const bytes of values)
+    for (let at = 0; at < bytes.length; at += SCAN_STEP_BYTES) {
+      hash.update(bytes.subarray(at, at + SCAN_STEP_BYTES))
+      yield
+    }
+  return hash.digest('base64')
+}
+
 /** Returns a text that identifies a JSON envelope, whatever its trace context, whitespace and order of members. */
-function canonicalText(envelope: unknown, rawFields: readonly string[]): string {
+function canonicalText(
+  envelope: unknown,
+  rawFields: readonly string[],
+  identify = (bytes: Buffer): unknown => unorderedJsonHash(bytes, true) ?? bytes.toString(),
+): string {
   return JSON.stringify(envelope, (name, value: unknown) => {
     if (TRACE_FIELDS.includes(name)) return undefined
     if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
     if (!rawFields.includes(name))
       return Object.fromEntries(Object.entries(value).sort(([a], [b]) => compareStrings(a, b)))
-    const { bytes } = value as RawJson
-    return unorderedJsonHash(bytes, true) ?? bytes.toString()
+    return identify((value as RawJson).bytes)
   })
 }

@@ -1,4 +1,5 @@
 import type { ServerResponse } from 'node:http'
+import { Readable } from 'node:stream'
 import type { ErrorBoundary } from '../../base/error-boundary.ts'
 import { ProblemError } from '../../endpoint/http-problem.ts'
 import type { HttpRequest, HttpResponse, HttpRoute } from '../../endpoint/http-route.ts'
@@ -54,7 +55,7 @@ export async function serveRoute(
     if (route.forwardedCount?.() !== forwardedCount)
       response = { ...response, headers: { ...response.headers, 'millrace-forwarded': 'true' } }
     // The result of a change is always returned, because it was applied.
-    if (route.method !== 'GET' || typeof response.body !== 'string')
+    if (route.method !== 'GET' || response.body instanceof Readable)
       return withStreamAuthorization(route, request, response)
     // A long poll may have outlasted the login or a permission.
     return request.principal.isRevoked?.() === true

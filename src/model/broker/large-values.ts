@@ -8,3 +8,9 @@ export const VALUE_BYTES_CEILING = 64 * 1024 * 1024
  * against `service.value.bytes.max`, so stored ones stay usable if an operator lowers it.
  */
 export const SERVICE_MESSAGE_BYTES_MAX = VALUE_BYTES_CEILING + 32 * 1024 * 1024
+
+/**
+ * A stored value above this size is large. It is passed on as bytes, because decoding it would block the event loop,
+ * and only a request for that value reads it. No value is large below feature level 2.
+ */
+export const LARGE_VALUE_BYTES = 512 * 1024

@@ -61,15 +61,20 @@ export interface Effect {
   readonly records: readonly EffectRecord[]
 }
 
+/** A text, or its UTF-8 bytes. A value that is read from disk is a Buffer only above `LARGE_VALUE_BYTES`. */
+export type ValueText = string | Buffer
+
 /** A value to store on disk. `key` is a safe integer that the state machine chooses. */
 export interface ValueWrite {
   readonly key: number
-  readonly text: string
+  readonly text: ValueText
+  /** The rest of the value. Joining the two would copy a large value once more. */
+  readonly tail?: Buffer
 }
 
 /** A stored value in a reply. `text` is null if the key has no value. */
 export interface StoredValue {
-  readonly text: string | null
+  readonly text: ValueText | null
   /** Set if an optional value exists, but its batch cannot be read now. */
   readonly isUnreadable?: true
 }
@@ -86,7 +91,7 @@ export interface ValueReader {
    * Returns the values of `keys`, with null for a key that has none. Returns undefined if they must be read
    * from disk; the host then loads them and calls `due` with `timerId`.
    */
-  tryReadValues(keys: readonly number[], timerId: number): readonly (string | null)[] | undefined
+  tryReadValues(keys: readonly number[], timerId: number): readonly (ValueText | null)[] | undefined
 }
 
 /** The value reader of a state machine that stores no values. */

@@ -7,8 +7,8 @@ import { openApiFetch } from '../../support/clients/openapi-fetch.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'
 
 const EXACT = '{"id":9007199254740993, "price":1.0,"__proto__":{"text":"é😀\\ud800"}}'
-/** A string whose JSON text has exactly 256 KiB. */
-const LARGEST = 'é'.repeat(128 * 1024 - 1)
+/** A string whose JSON text has exactly 1 MiB, the limit of these brokers. */
+const LARGEST = 'é'.repeat(512 * 1024 - 1)
 const nested = (depth: number) => '['.repeat(depth) + ']'.repeat(depth)
 const problem = (status: number, name: string) => ({ status, type: `urn:millrace:problem:${name}` })
 const as = (user: string) => ({ authorization: `Basic ${btoa(`${user}:${passwordOf(user)}`)}` })
@@ -19,7 +19,7 @@ describe.each([1, 3])('jobs on %i broker(s)', (brokerCount) => {
   let api: AdminApi
   let requestCount = 0
   beforeAll(async () => {
-    const settings = { 'http.request.max.bytes': '16777216' }
+    const settings = { 'http.request.max.bytes': '16777216', 'service.value.bytes.max': '1048576' }
     api = await AdminApi.start({ brokerCount, isSecured: true, settings, services: [scheduler, jobService] })
   })
   afterAll(() => api.stop())
@@ -107,7 +107,7 @@ describe.each([1, 3])('jobs on %i broker(s)', (brokerCount) => {
 
   it('rejects a batch that does not fit in one commit, even if the listener accepts its size', async () => {
     await call('PUT /huge', {})
-    const jobs = Array.from({ length: 33 }, () => ({ payload: LARGEST }))
+    const jobs = Array.from({ length: 3 }, () => ({ payload: LARGEST }))
     expect(await call('POST /huge/job-batches', { jobs })).toMatchObject(problem(413, 'body-too-large'))
   })
 
@@ -118,7 +118,7 @@ describe.each([1, 3])('jobs on %i broker(s)', (brokerCount) => {
       reportOn(first, 'complete', { result: `${LARGEST}x` }),
       reportOn(second, 'complete', { token: second.token + 1_000 }),
       reportOn(second, 'complete', { result: LARGEST }),
-      reportOn(first, 'fail', { error: LARGEST }),
+      reportOn(first, 'fail', { error: LARGEST.slice(-100_000) }),
     ]
     expect(await statusesOf('results', ...reports)).toEqual([
       'result-dropped',
@@ -129,7 +129,7 @@ describe.each([1, 3])('jobs on %i broker(s)', (brokerCount) => {
     expect(await call(`GET /results/jobs/${first.id}`)).toMatchObject({
       state: 'completed',
       result: null,
-      error: expect.stringContaining('262145 bytes'),
+      error: expect.stringContaining('1048577 bytes'),
     })
     expect((await call(`GET /results/jobs/${second.id}`)).result).toBe(LARGEST)
   })

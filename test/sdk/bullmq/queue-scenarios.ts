@@ -209,13 +209,13 @@ export const QUEUE_SCENARIOS: Record<string, Scenario> = {
       work(async ({ data }) => [data])
       const json = await end(await add({ at: new Date(0), no: undefined }))
       const missing = await end(await add(undefined))
-      return { json, missing, large: await succeeds(add('x'.repeat(300_000))) }
+      return { json, missing, large: await succeeds(add('x'.repeat(17_000_000))) }
     },
     async millrace({ add, work, end }) {
       work(({ payload }) => [payload])
       const json = await end(await add({ at: new Date(0), no: undefined }))
       const missing = await end(await add(undefined))
-      return { json, missing, large: await succeeds(add('x'.repeat(300_000))) }
+      return { json, missing, large: await succeeds(add('x'.repeat(17_000_000))) }
     },
     same: { json: [{ at: '1970-01-01T00:00:00.000Z' }] },
     differs: { missing: [[{}], [null]], large: [true, false] },

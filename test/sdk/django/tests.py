@@ -90,7 +90,7 @@ def test_a_dropped_result_differs_from_none():
 
 
 def test_a_dropped_return_value_is_an_error():
-    finish(result := repeat.enqueue("x", 300_000))
+    finish(result := repeat.enqueue("x", 17_000_000))
     for each in (result, repeat.get_result(result.id)):
         with pytest.raises(JobFailedError, match="result was dropped"):
             _ = each.return_value

@@ -317,18 +317,18 @@ export const SERVICE_SCENARIOS: Scenarios = {
     await expectError(client.call('jobs.work', { queue: name }), 'QueueNotFound')
   },
 
-  async 'accepts a payload of 256 KiB, and rejects larger ones'({ client, name }) {
+  async 'accepts a payload of 16 MiB, and rejects larger ones'({ client, name }) {
     await client.call('queues.set', { name })
-    const largest = 'é'.repeat(128 * 1_024 - 1)
+    const largest = 'é'.repeat(8 * 1_024 ** 2 - 1)
     await client.enqueue(name, { payload: largest })
-    for (const payload of [`${largest}x`, 'x'.repeat(4_000_000)]) {
+    for (const payload of [`${largest}x`, 'x'.repeat(20_000_000)]) {
       await expectError(client.enqueue(name, { payload }), 'PayloadTooLarge')
       await expectError(
         client.call('jobs.enqueue_many', { queue: name, payloads: [1, payload] }),
         'PayloadTooLarge',
       )
     }
-    const payloads = Array(20).fill(largest)
+    const payloads = Array(2).fill(largest)
     await expectError(client.call('jobs.enqueue_many', { queue: name, payloads }), 'PayloadTooLarge')
     expect(await client.call('queues.get', { name })).toMatchObject({ counts: { waiting: 1 } })
   },

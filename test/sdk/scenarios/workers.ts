@@ -299,13 +299,13 @@ export const WORKER_SCENARIOS: Scenarios = {
   async 'completes a job whose result is too large or not serializable'({ client, name }) {
     await client.call('queues.set', { name, attempts: 1 })
     const worker = client.start('jobs.work', { queue: name })
-    for (const outcome of [{ result: 'x'.repeat(2_000_000) }, { unserializable: true }]) {
+    for (const outcome of [{ result: 'x'.repeat(20_000_000) }, { unserializable: true }]) {
       const job = await client.enqueue(name)
       await client.finish(await worker.next('started'), outcome)
       expect(await client.call('jobs.wait_for', job)).toMatchObject({
         state: 'completed',
         attempt: 1,
-        error: expect.stringMatching(/result was dropped: .*(large|JSON|serializ)/),
+        error: expect.stringMatching(/result was dropped: .*(service.value.bytes.max|JSON|serializ)/),
       })
       await expect(client.call('jobs.result', job)).rejects.toThrow('result was dropped')
       const dependent = await client.enqueue(name, { depends_on: [job.job] })

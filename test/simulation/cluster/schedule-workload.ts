@@ -194,7 +194,7 @@ export class ScheduleClients {
   }
 }
 
-function runIdOf(payloadText: string | null): string {
+function runIdOf(payloadText: string | Buffer | null): string {
   return decodeValue<JobHeader>(payloadText)[0].run!.id
 }
 

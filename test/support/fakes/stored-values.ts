@@ -24,6 +24,7 @@ export class FakeStoredValues {
 
   /** Stores the values of a decision whose events were applied. */
   write({ values = [] }: { readonly values?: readonly ValueWrite[] }): void {
-    for (const { key, text } of values) this.#machine.setValueOffset(key, this.texts.push(text) - 1)
+    for (const { key, text, tail = '' } of values)
+      this.#machine.setValueOffset(key, this.texts.push(`${text}${tail}`) - 1)
   }
 }

@@ -3858,7 +3858,7 @@ export type QueueActivity = {
 
 /** A job to enqueue. */
 export type NewJob = {
-  /** The input of the job: any JSON value of up to 256 KiB. Its text is preserved exactly. */
+  /** The input of the job: any JSON value of up to 16 MiB (`service.value.bytes.max`). Its text is preserved exactly. */
   "payload": unknown
   /** The kind of job, such as `send-email`. A worker selects its handler by this name. */
   "name"?: string
@@ -3921,7 +3921,7 @@ export type ListedJob = {
   "error": string | null
   /** The class of that error, or null. */
   "error_type": string | null
-  /** The input of the job: any JSON value of up to 256 KiB. Its text is preserved exactly. */
+  /** The input of the job: any JSON value of up to 16 MiB (`service.value.bytes.max`). Its text is preserved exactly. */
   "payload": unknown
   /** The kind of job, such as `send-email`. A worker selects its handler by this name. */
   "name"?: string
@@ -3946,6 +3946,8 @@ export type ListedJob = {
   "retry"?: Retry
   /** Why the job does not start. `no-handler`: none of the queue's workers has a handler for its name. `isolated`: its workers have died, so it needs one that runs no other job. `debounced`: an earlier job with its deduplication ID is unfinished. */
   "waiting_reason"?: "no-handler" | "isolated" | "debounced"
+  /** Set if the payload exceeds 512 KiB. `payload` is then null, and the fields that are stored with it, such as `group`, are missing. Get the job to see them. */
+  "payload_omitted"?: boolean
 }
 
 /** A page of jobs. It can be short or empty although `next` is set, because each request scans a limited part of the queue. */
@@ -4100,7 +4102,7 @@ export type Job = {
   "error": string | null
   /** The class of that error, or null. */
   "error_type": string | null
-  /** The input of the job: any JSON value of up to 256 KiB. Its text is preserved exactly. */
+  /** The input of the job: any JSON value of up to 16 MiB (`service.value.bytes.max`). Its text is preserved exactly. */
   "payload": unknown
   /** The JSON value that the worker returned, or null if the job has not completed. If the result was dropped, it is also null, and `error_type` is `ResultDropped`. */
   "result": unknown
@@ -4129,6 +4131,10 @@ export type Job = {
   "retry"?: Retry
   /** Why the job does not start. `no-handler`: none of the queue's workers has a handler for its name. `isolated`: its workers have died, so it needs one that runs no other job. `debounced`: an earlier job with its deduplication ID is unfinished. */
   "waiting_reason"?: "no-handler" | "isolated" | "debounced"
+  /** Set if `payload` is null because of `omit_large`. */
+  "payload_omitted"?: boolean
+  /** Set if `result` is null because of `omit_large`. */
+  "result_omitted"?: boolean
 }
 
 /** A job without its payload, result and error. */
@@ -4198,7 +4204,7 @@ export type LeasedJob = {
   "last_attempt": boolean
   /** True if the job also fails permanently when this attempt is interrupted, as by a crash or a shutdown. */
   "at_most_once": boolean
-  /** The input of the job: any JSON value of up to 256 KiB. Its text is preserved exactly. */
+  /** The input of the job: any JSON value of up to 16 MiB (`service.value.bytes.max`). Its text is preserved exactly. */
   "payload": unknown
   /** The kind of job, such as `send-email`. A worker selects its handler by this name. */
   "name"?: string
@@ -4240,7 +4246,7 @@ export type JobReport = {
   "token": number
   /** `renew` extends the lease by its original duration. `complete` and `fail` end the attempt. `release` returns the job to the queue. It uses an attempt only if `retry.stalls` is 0 or the job is at-most-once, and never with `safe_to_repeat`. `abandon` has the effect of an expired lease: send it if you have stopped the work because you could not renew. */
   "action": "renew" | "complete" | "fail" | "release" | "abandon"
-  /** For `complete`: the result of the job, any JSON value of up to 256 KiB. */
+  /** For `complete`: the result of the job, any JSON value of up to 16 MiB (`service.value.bytes.max`). */
   "result"?: unknown
   /** For `fail`: the error message. For `complete`: why the worker cannot send the result. It is truncated to 10,000 characters. */
   "error"?: string
@@ -8912,6 +8918,8 @@ export interface Paths {
     /** Get a job */
     get: {
       parameters: { query?: {
+        /** If true, a payload or result above 512 KiB is left out. */
+        "omit_large"?: boolean
         /** If true, a job that ended in the last 10 seconds is returned even if retention has removed it, unless its queue is nearly full. Set this when you poll for the outcome. */
         "include_expired"?: boolean
       }; header?: never; path: {

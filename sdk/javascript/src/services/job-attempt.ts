@@ -1,5 +1,5 @@
 import { types } from 'node:util'
-import { LeaseLostError, NonRetryableError, SnoozeError } from '../errors.ts'
+import { LeaseLostError, MillraceError, NonRetryableError, SnoozeError } from '../errors.ts'
 import type { LeasedJob } from '../generated/models.ts'
 import type { JobReport, JobReportResult } from '../generated/paths.ts'
 import { Lease } from '../lease.ts'
@@ -217,7 +217,8 @@ export class JobAttempt {
     this.#span?.end({ id: this.job.id, failure })
     this.#span = null
     const { status } = await this.#context.report({ json: this.#encode(ending), freesSlot })
-    this.#context.onReported(this, status === 'lease-lost' ? 'lost' : outcome, error)
+    const dropped = status === 'result-dropped' ? new MillraceError(RESULT_DROPPED) : undefined
+    this.#context.onReported(this, status === 'lease-lost' ? 'lost' : outcome, error ?? dropped)
   }
 
   #encode({ fields, result }: Ending): string {
@@ -231,6 +232,7 @@ export class JobAttempt {
   }
 }
 
+const RESULT_DROPPED = "the result is too large for the broker or the queue: see the job's error"
 const LEASE_LOST = { error: 'the worker lost the lease', error_type: 'LeaseExpired' }
 
 /**

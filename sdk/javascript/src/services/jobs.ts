@@ -144,7 +144,7 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
   /**
    * Adds a job with a JSON payload to a queue, and resolves once it is durable. Concurrent calls share a request
    * and keep their order, but an invalid job does not fail the others. A call with an idempotency key is sent alone.
-   * @throws PayloadTooLargeError if the payload exceeds 256 KiB as JSON
+   * @throws PayloadTooLargeError if the payload exceeds `service.value.bytes.max` (16 MiB by default)
    * @throws QueueNotFoundError if the queue does not exist
    */
   async enqueue<Name extends keyof Types & string>(
@@ -166,7 +166,7 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
 
   /**
    * Adds up to 1,000 jobs to a queue atomically.
-   * @throws PayloadTooLargeError if one payload exceeds 256 KiB as JSON, or all jobs together exceed 1 MiB
+   * @throws PayloadTooLargeError if the payloads together exceed `service.value.bytes.max` (16 MiB by default)
    */
   async enqueueMany<Name extends keyof Types & string>(
     queue: Name,

@@ -15,8 +15,9 @@ import { sha256Hex } from './node-runtime.ts'
 import { type Key, keyText } from './options.ts'
 
 export const BODY_BYTES_MAX = 1024 * 1024
-/** The size limit of a job's payload or result, as JSON. */
-export const PAYLOAD_BYTES_MAX = 256 * 1024
+/** No broker accepts a larger payload or result. Each enforces its own `service.value.bytes.max`. */
+export const JOB_VALUE_BYTES_MAX = 64 * 1024 * 1024
+const EVENT_PAYLOAD_BYTES_MAX = 256 * 1024
 
 /** Returns the path and query of a request. Omits undefined query parameters. */
 export function formatTarget(template: string, path: object = {}, query?: object): string {
@@ -57,12 +58,12 @@ export function withinSize(subject: string, json: string, bytesMax: number): str
 
 /** Serializes a job's payload or result, and checks its size. */
 export function toJobValue(subject: string, value: unknown): string {
-  return withinSize(subject, toJson(subject, value), PAYLOAD_BYTES_MAX)
+  return withinSize(subject, toJson(subject, value), JOB_VALUE_BYTES_MAX)
 }
 
 /** Serializes a webhook event's payload, and checks its size. */
 export function toEventPayload(payload: unknown): string {
-  return withinSize('the payload', toJson('the payload', payload, false), PAYLOAD_BYTES_MAX)
+  return withinSize('the payload', toJson('the payload', payload, false), EVENT_PAYLOAD_BYTES_MAX)
 }
 
 /** Returns the Idempotency-Key header for a caller's key, which is unique only within `scope`. */

@@ -9,6 +9,7 @@ import {
   errorOf,
   FOREIGN_TYPE,
   formatTarget,
+  JOB_VALUE_BYTES_MAX,
   parseObject,
   toJson,
   withinSize,
@@ -213,10 +214,11 @@ export class Transport {
       ...(json !== undefined && { 'content-type': 'application/json' }),
       ...(fence && { 'fence-lock': fence.name, 'fence-token': String(fence.token) }),
     }
+    const bytesMax = BODY_BYTES_MAX + (template.startsWith('/v1/queues/') ? JOB_VALUE_BYTES_MAX : 0)
     const request = {
       method: method.toUpperCase(),
       target: formatTarget(template, path, query),
-      body: json === undefined ? null : withinSize('the request', json, BODY_BYTES_MAX),
+      body: json === undefined ? null : withinSize('the request', json, bytesMax),
       headers,
       signals: [signal, this.closed],
     }
@@ -307,7 +309,9 @@ export class Transport {
     interpret: Interpreter<Body>,
     route?: Route,
   ): Promise<Body> {
-    const { resend, isUrgent, waitMs = 0, retryTimeoutMs = this.#retryTimeoutMs } = policy
+    // A large body takes time to send, and can wait for the broker's memory: 1 s for each whole MiB.
+    const transferMs = 1_000 * Math.floor((request.body?.length ?? 0) / BODY_BYTES_MAX)
+    const { resend, isUrgent, waitMs = transferMs, retryTimeoutMs = this.#retryTimeoutMs } = policy
     const { length: brokerCount } = this.#endpoints
     const deadlineMs = startMs + retryTimeoutMs + waitMs
     let timeoutMs =

@@ -16,7 +16,8 @@ from uuid import UUID
 from .errors import InvalidRequestError, PayloadTooLargeError
 from .settings import Duration
 
-PAYLOAD_BYTES_MAX = 256 * 1024
+# No broker accepts a larger payload or result. Each enforces its own `service.value.bytes.max`.
+JOB_VALUE_BYTES_MAX = 64 * 1024 * 1024
 BODY_BYTES_MAX = 1024 * 1024
 
 T = TypeVar("T")
@@ -34,7 +35,7 @@ class _Number(Decimal):
     """A JSON number that an int or a float cannot hold. Unlike another Decimal, it is written as a number."""
 
 
-def encode(value: object, role: str, bytes_max: int) -> bytes:
+def encode(value: object, role: str, bytes_max: int = JOB_VALUE_BYTES_MAX + BODY_BYTES_MAX) -> bytes:
     """Serializes a value as JSON. `role` names the value in errors."""
     try:
         text = _ENCODER.encode(value)
@@ -85,7 +86,7 @@ def _distinct(pairs: list[tuple[str, T]]) -> dict[str, T]:
 
 def json_copy(value: object, role: str) -> Any:
     """Returns a payload or result as plain JSON values, which later changes to the original do not affect."""
-    return parse(encode(value, role, PAYLOAD_BYTES_MAX))
+    return parse(encode(value, role, JOB_VALUE_BYTES_MAX))
 
 
 def _plain(value: Any) -> object:

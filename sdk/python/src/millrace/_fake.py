@@ -10,7 +10,7 @@ from datetime import datetime, timezone
 from typing import Any
 from urllib.parse import parse_qsl, unquote
 
-from ._codec import BODY_BYTES_MAX, JsonObject, encode, parse
+from ._codec import JsonObject, encode, parse
 from ._django import on_commit
 from ._request import Policy, error_for
 from ._writes import TOPIC, JsonText, event_record, increment_body, integer, require, text
@@ -77,7 +77,7 @@ def _snapshot(body: Any) -> Any:
     """Copies a body without its trace context, which differs when a call is repeated."""
     if not isinstance(body, dict):
         return body
-    copy = parse(encode(body, "request", BODY_BYTES_MAX))
+    copy = parse(encode(body, "request"))
     if "value" in body:
         headers = {each["key"]: _decoded(each["value"]) for each in body.get("headers", ())}
         copy = {"value": _decoded(body["value"]), "key": _decoded(body.get("key")), "headers": headers}

@@ -15,7 +15,7 @@ from weakref import WeakKeyDictionary
 
 from typing_extensions import Format, get_annotations, get_type_hints, is_typeddict
 
-from ._codec import BODY_BYTES_MAX, encode, json_copy
+from ._codec import encode, json_copy
 
 CONVERSION_ERRORS = (TypeError, ValueError, ArithmeticError)
 _JSON_SCALARS = (str, int, float, bool, NoneType)
@@ -78,7 +78,7 @@ def from_json(hint: Any, value: Any) -> Any:
         return timedelta(seconds=value)
     if hasattr(kind, "model_validate_json"):
         # A strict Pydantic model accepts a string for a date only in JSON mode.
-        return kind.model_validate_json(encode(value, "value", BODY_BYTES_MAX), by_name=True)
+        return kind.model_validate_json(encode(value, "value"), by_name=True)
     if kind is Decimal:
         return Decimal(str(value))
     if kind is tuple and arguments and arguments[-1] is not ...:

@@ -423,7 +423,7 @@ class AsyncJobs(FenceableService):
         An attempt fails after `timeout` seconds. `group` is a key for the queue's limits, such as a customer.
         The job starts only after the jobs or job IDs in `depends_on`, in the same queue, have completed.
         With `idempotency_key`, you can repeat the call for 24 hours. Each queue has its own keys.
-        Raises `QueueNotFoundError`, or `PayloadTooLargeError` if the payload exceeds 256 KiB as JSON.
+        Raises `QueueNotFoundError`, or `PayloadTooLargeError` if the payload exceeds the broker's limit.
         """
         body = job_body(
             NewJob(

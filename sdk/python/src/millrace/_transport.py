@@ -14,7 +14,7 @@ from typing import Any, ClassVar, TypeVar
 import httpx
 
 from ._bridge import is_inline, process_key, sleep
-from ._codec import BODY_BYTES_MAX, JsonObject, decode, encode, parse, seconds
+from ._codec import BODY_BYTES_MAX, JOB_VALUE_BYTES_MAX, JsonObject, decode, encode, parse, seconds
 from ._connection import Request, Response
 from ._options import ClientOptions, authorization_headers, broker_urls, check_names, tls_context
 from ._request import Policy, backoff, error_for, in_option_names, is_foreign, path
@@ -141,7 +141,8 @@ class Transport:
             raise InvalidRequestError("a name or ID is too long, or has invalid characters")
         content = b""
         if body is not None:
-            content = encode(body, "request", BODY_BYTES_MAX)
+            value_bytes = JOB_VALUE_BYTES_MAX if target.startswith("/v1/queues/") else 0
+            content = encode(body, "request", BODY_BYTES_MAX + value_bytes)
             headers["content-type"] = "application/json"
         if self.fake and not self._is_closed:
             response: JsonObject = self.fake._respond(method, target, body, policy)
@@ -168,6 +169,8 @@ class Transport:
         self, request: Request, policy: Policy, deadline: float, route: Route | None
     ) -> JsonObject:
         timeout = min(self._request_timeout, policy.attempt_timeout or math.inf) + policy.wait
+        # A large body takes time to send, and can wait for the broker's memory: 1 s for each whole MiB.
+        timeout += len(request.content) // BODY_BYTES_MAX
         if route and (leader := self.router.leader_of(route)):
             # Half of the time remains for the configured URL, in case the leader's address drops all packets.
             half = (timeout + policy.wait) / 2

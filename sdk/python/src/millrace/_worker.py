@@ -301,7 +301,7 @@ class AsyncWorker(AsyncRunner):
         reports, size = {}, 0
         for attempt in sorted(due, key=lambda attempt: attempt.lease.renew_at)[:BATCH_JOBS_MAX]:
             reports[attempt] = attempt.report()
-            size += len(encode(reports[attempt], "report", BODY_BYTES_MAX))
+            size += len(encode(reports[attempt], "report"))
             if size > BODY_BYTES_MAX / 2:
                 break
         return reports

@@ -14,7 +14,7 @@ from typing import Any
 
 from ._codec import (
     BODY_BYTES_MAX,
-    PAYLOAD_BYTES_MAX,
+    JOB_VALUE_BYTES_MAX,
     FromSeconds,
     JsonObject,
     as_text,
@@ -39,6 +39,7 @@ NOT_EMPTY = r".+", "a non-empty string"
 _SHORT = r"[^\ud800-\udfff]{1,200}", "1 to 200 characters"
 _JOB_NAME = r"[^\x00-\x1f\x7f-\x9f\ud800-\udfff]{1,200}", "1 to 200 printable characters"
 _COUNTER = rf"(?!\.\.?\Z|.*\ufffd){_JOB_NAME[0]}", _JOB_NAME[1]
+_EVENT_PAYLOAD_BYTES_MAX = 256 * 1024
 _EVENT_ID = r"[!-\-/-~]{1,255}", "1 to 255 printable ASCII characters, without spaces and dots"
 
 _DELAY_MS = 0, 366 * 86_400_000
@@ -92,7 +93,7 @@ def job_body(job: NewJob, index: int = 0) -> JsonObject:
     """`index` is the job's position in its batch."""
     if not isinstance(job, NewJob):
         raise InvalidRequestError(f"each job must be a NewJob(payload); got {type(job).__name__}")
-    encode(job.payload, "payload", PAYLOAD_BYTES_MAX)
+    encode(job.payload, "payload", JOB_VALUE_BYTES_MAX)
     require(not isinstance(job.depends_on, str), "depends_on", job.depends_on, "a list of jobs or job IDs")
     ids = [each.id if isinstance(each, EnqueuedJob) else each for each in job.depends_on or ()]
     integer("number of dependencies", len(ids), 0, 1000)
@@ -158,7 +159,7 @@ def event_body(tenant: Key, type: str, payload: object, id: Key | None, key: Key
     tenant = text("tenant", as_text(tenant), NAME)
     if id is None:
         id = "msg_" + (secrets.token_hex(16) if key is None else _digest(key, tenant)[:32])
-    encode(payload, "payload", PAYLOAD_BYTES_MAX)
+    encode(payload, "payload", _EVENT_PAYLOAD_BYTES_MAX)
     type, id = text("event type", type, NOT_EMPTY), text("event ID", as_text(id), _EVENT_ID)
     return {"tenant": tenant, "type": type, "id": id, "payload": payload}
 

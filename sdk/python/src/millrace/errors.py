@@ -31,7 +31,7 @@ class InvalidRequestError(MillraceError):
 
 
 class PayloadTooLargeError(InvalidRequestError):
-    """A payload exceeds 256 KiB as JSON, or a whole request exceeds 1 MiB."""
+    """A job's payload exceeds `service.value.bytes.max` (16 MiB by default), or a request is too large."""
 
 
 class NotFoundError(MillraceError):

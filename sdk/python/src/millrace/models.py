@@ -218,6 +218,8 @@ class ListedJob(JobSummary):
     """A job with its payload and the error of its last attempt."""
 
     payload: Any
+    payload_omitted: bool | None
+    """Set if a list has left out a large payload. Get the job to see it."""
     error: str | None
     error_type: str | None
     group: str | None
@@ -264,6 +266,7 @@ class Job(ListedJob, GuardedResult):
 
     result: Any = field(repr=False, compare=False)
     """Raises `JobFailedError` if the job completed, but its result was dropped."""
+    result_omitted: bool | None
     attempts: list[JobAttempt]
 
 

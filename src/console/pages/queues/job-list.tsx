@@ -254,7 +254,10 @@ async function findJobs(
     const params = { path: { queue }, query }
     const { data } = await api.GET('/v1/queues/{queue}/jobs', { params, signal })
     for (const job of data.jobs)
-      jobs.push({ ...job, payload: stringifyJson(job.payload).slice(0, PREVIEW_LENGTH) })
+      jobs.push({
+        ...job,
+        payload: job.payload_omitted ? '(large)' : stringifyJson(job.payload).slice(0, PREVIEW_LENGTH),
+      })
     next = data.next
   } while (next !== null && jobs.length < page.limit && performance.now() < endMs)
   return { filter, jobs, next }

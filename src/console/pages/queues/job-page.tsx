@@ -20,9 +20,22 @@ const OUTCOMES = {
   cancelled: ['Cancelled', 'neutral'],
 } as const
 
+/** A payload or result. A large one would freeze the page, so the user downloads it instead. */
+function JobValue({ job, field }: { readonly job: Job; readonly field: 'payload' | 'result' }) {
+  if (!job[`${field}_omitted`]) return <Code label={field} text={stringifyJson(job[field])} isJson />
+  return (
+    <p>
+      The {field} is too large to show.{' '}
+      <a href={`/v1/queues/${encodeURIComponent(job.queue)}/jobs/${job.id}`} download={`job-${job.id}.json`}>
+        Download the job
+      </a>
+    </p>
+  )
+}
+
 /** The page of one job, with its payload, attempts and outcome. */
 export function JobPage({ queue, id }: { readonly queue: string; readonly id: string }) {
-  const params = { path: { queue, id } }
+  const params = { path: { queue, id }, query: { omit_large: true } }
   const query = useQuery(
     [queue, id],
     (signal) => api.GET('/v1/queues/{queue}/jobs/{id}', { params, signal }),
@@ -54,11 +67,11 @@ export function JobPage({ queue, id }: { readonly queue: string; readonly id: st
             )}
             <div class="columns">
               <Card title="Payload">
-                <Code label="payload" text={stringifyJson(job.payload)} isJson />
+                <JobValue job={job} field="payload" />
               </Card>
               {job.state === 'completed' && !job.error && (
                 <Card title="Result">
-                  <Code label="result" text={stringifyJson(job.result)} isJson />
+                  <JobValue job={job} field="result" />
                 </Card>
               )}
             </div>

@@ -1,4 +1,5 @@
 import type { HttpResponse } from '../../../endpoint/http-route.ts'
+import type { ValueText } from '../../../state-machine/service/service-machine.ts'
 import type { JobSummary, LeasedJob, StoredAttempt, StoredJob } from '../state/job-commands.ts'
 import { type AttemptProgress, type AttemptRecord, decodeValue, type JobHeader } from '../state/job-values.ts'
 
@@ -27,14 +28,20 @@ export function jobSummaryJson(queue: string, job: JobSummary) {
   }
 }
 
+/** JSON text in pieces, of which the Buffers are large values. */
+type JsonText = ValueText | readonly JsonText[]
+
 /** Returns the JSON text of a job. With `attempts`, it also has the result. */
 export function jobText(
   queue: string,
   { job, payload, last }: StoredJob,
   attempts?: readonly StoredAttempt[],
-): string {
+  omitsLarge = false,
+): JsonText {
   const [header, payloadText] = decodeValue<JobHeader>(payload?.text)
   const [{ error = null, errorType = null }, result] = decodeValue<AttemptRecord>(last?.text)
+  const omitsPayload = payload?.large !== undefined || (omitsLarge && Buffer.isBuffer(payloadText))
+  const omitsResult = omitsLarge && Buffer.isBuffer(result)
   const fields = {
     ...jobSummaryJson(queue, job),
     ...headerJson(header),
@@ -42,9 +49,14 @@ export function jobText(
       ? `the job completed, but its result was dropped: ${error ?? NO_SPACE_ERROR}`
       : error,
     error_type: job.isResultDropped ? 'ResultDropped' : errorType,
+    payload_omitted: omitsPayload || undefined,
+    result_omitted: omitsResult || undefined,
     attempts: attempts?.map((attempt) => attemptJson(attempt, job)),
   }
-  return objectText(fields, { payload: payloadText || null, ...(attempts && { result: result || null }) })
+  return objectText(fields, {
+    payload: (!omitsPayload && payloadText) || null,
+    ...(attempts && { result: (!omitsResult && result) || null }),
+  })
 }
 
 function headerJson({ deduplicationId, group, dependsOn, traceparent, tracestate, run }: JobHeader) {
@@ -81,7 +93,7 @@ function attemptJson({ record, progress }: StoredAttempt, job: JobSummary) {
 }
 
 /** Returns the JSON text of an array of leased jobs. */
-export function leasedJobsText(jobs: readonly LeasedJob[]): string {
+export function leasedJobsText(jobs: readonly LeasedJob[]): JsonText {
   let enqueuedAt = ''
   const texts = jobs.map((job, index) => {
     const { id, name, token, attempt, attemptsMax, isAtMostOnce, isRedelivered, payload, timeoutMs } = job
@@ -90,7 +102,12 @@ export function leasedJobsText(jobs: readonly LeasedJob[]): string {
     if (index === 0 || job.enqueuedMs !== jobs[index - 1]!.enqueuedMs) enqueuedAt = formatTime(job.enqueuedMs)
     const [header, payloadText] = decodeValue<JobHeader>(payload.text)
     // Most jobs have no optional fields, and a template is several times faster than `JSON.stringify`.
-    if ((name ?? timeoutMs) === undefined && !isRedelivered && payload.text?.startsWith('\n'))
+    if (
+      (name ?? timeoutMs) === undefined &&
+      !isRedelivered &&
+      typeof payload.text === 'string' &&
+      payload.text[0] === '\n'
+    )
       return `{"id":"${id}","token":${token},"attempt":${attempt},"max_attempts":${attemptsMax},"last_attempt":${isLastAttempt},"at_most_once":${isAtMostOnce},"enqueued_at":"${enqueuedAt}","payload":${payloadText}}`
     return objectText(
       {
@@ -109,26 +126,42 @@ export function leasedJobsText(jobs: readonly LeasedJob[]): string {
       { payload: payloadText || null },
     )
   })
-  return `[${texts.join()}]`
+  return arrayText(texts)
+}
+
+export function arrayText(items: readonly JsonText[]): JsonText {
+  if (items.every((item) => typeof item === 'string')) return `[${items.join()}]`
+  return ['[', items.map((item, index) => (index === 0 ? item : [',', item])), ']']
+}
+
+function concat(start: JsonText, end: JsonText): JsonText {
+  return typeof start === 'string' && typeof end === 'string' ? start + end : [start, end]
+}
+
+function buffersOf(text: JsonText): Buffer[] {
+  if (typeof text === 'string') return [Buffer.from(text)]
+  return Buffer.isBuffer(text) ? [text] : text.flatMap(buffersOf)
 }
 
 /** Creates a 200 response from JSON text. */
-export function jsonTextResponse(text: string): HttpResponse<never> {
-  return { status: 200, contentType: 'application/json', body: `${text}\n` }
+export function jsonTextResponse(text: JsonText): HttpResponse<never> {
+  const body = typeof text === 'string' ? `${text}\n` : Buffer.concat(buffersOf([text, '\n']))
+  return { status: 200, contentType: 'application/json', body }
 }
 
 /** Creates a 200 response from `fields`, and from `rawFields`, whose values are JSON text already. */
 export function rawJsonResponse(
   fields: object,
-  rawFields: Record<string, string | null>,
+  rawFields: Record<string, JsonText | null>,
 ): HttpResponse<never> {
   return jsonTextResponse(objectText(fields, rawFields))
 }
 
-function objectText(fields: object, rawFields: Record<string, string | null>): string {
-  let members = JSON.stringify(fields).slice(1, -1)
-  for (const name in rawFields) members += `${members && ','}"${name}":${rawFields[name]}`
-  return `{${members}}`
+function objectText(fields: object, rawFields: Record<string, JsonText | null>): JsonText {
+  let text: JsonText = JSON.stringify(fields).slice(0, -1)
+  for (const name in rawFields)
+    text = concat(concat(text, `${text === '{' ? '' : ','}"${name}":`), rawFields[name] ?? 'null')
+  return concat(text, '}')
 }
 
 export function formatTime(ms: number): string {

@@ -5,7 +5,9 @@ import { bindRoutes, defineRoute, resourceAccess } from '../../../endpoint/defin
 import { failWith, recheckAccess } from '../../../endpoint/http-problem.ts'
 import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import { definitionName, type Validated } from '../../../endpoint/json-schemas.ts'
+import { VALUE_BYTES_CEILING } from '../../../model/broker/large-values.ts'
 import type { RowKind } from '../../../state-machine/service/requests/relayed-rows.ts'
+import type { ValueText } from '../../../state-machine/service/service-machine.ts'
 import { priorityError, VALUE_DEPTH_MAX } from '../queue-settings.ts'
 import type { JobAction, JobReport, NewJob } from '../state/job-commands.ts'
 import { truncateError } from '../state/leases/attempts.ts'
@@ -26,10 +28,9 @@ import {
   type NEXT_JOBS_SCHEMA,
   REPORT_RESULTS_SCHEMA,
   TAKE_JOBS_SCHEMA,
-  VALUE_BYTES_MAX,
 } from './job-schemas.ts'
 import { SEARCH_ROUTES } from './job-search-routes.ts'
-import { jobProblem } from './problems.ts'
+import { jobProblem, jobsUnavailableProblem } from './problems.ts'
 import { OF_QUEUE, type QueueRequest, queueAccess } from './queue-access.ts'
 import type { QueueFacade } from './queue-facade.ts'
 
@@ -37,6 +38,12 @@ import type { QueueFacade } from './queue-facade.ts'
 const REQUEST_DEPENDENCIES_MAX = 5_000
 /** The number of characters that are kept of each part of a report. */
 const LENGTHS_MAX = { errorType: 200, errorCause: 4_000, errorStack: 8_000, log: 4_000 }
+const LARGE_VALUES_LEVEL = 2
+/** The limit of a payload or result below that feature level. */
+const SMALL_VALUE_BYTES_MAX = 256 * 1024
+/** The results of one request that a leader below that level can store. */
+const OLD_RESULTS_BYTES_MAX = 4 * 1024 * 1024
+const DECODED_BYTES_MAX = 1024
 
 const jobAccess = resourceAccess('queue', 'queue', {
   parameters: { ...OF_QUEUE, id: JOB_ID },
@@ -45,9 +52,10 @@ const jobAccess = resourceAccess('queue', 'queue', {
 
 /** Returns the HTTP routes that enqueue, manage and lease jobs. */
 export function jobRoutes(queues: QueueFacade): readonly HttpRoute[] {
+  const valueLimit = () => valueLimitOf(queues.port)
   return bindRoutes('Jobs', JOB_ROUTE_DOCS, queues, {
-    enqueueJob,
-    enqueueJobs,
+    enqueueJob: { ...enqueueJob, valueLimit },
+    enqueueJobs: { ...enqueueJobs, valueLimit },
     ...SEARCH_ROUTES,
     getJob,
     cancelJob: changeRoute('cancel'),
@@ -55,8 +63,28 @@ export function jobRoutes(queues: QueueFacade): readonly HttpRoute[] {
     promoteJob: changeRoute('promote'),
     deleteJob: changeRoute('delete'),
     takeJobs,
-    reportJobs,
+    // A result above the limit is dropped, so a worker need not know the limit.
+    reportJobs: { ...reportJobs, valueLimit: () => ({ ...valueLimit(), bytes: VALUE_BYTES_CEILING }) },
   })
+}
+
+type LimitSource = Pick<QueueFacade['port'], 'featureLevel' | 'valueBytesMax'>
+type ValueLimit = ReturnType<NonNullable<HttpRoute['valueLimit']>>
+
+function valueLimitOf({ featureLevel, valueBytesMax }: LimitSource): ValueLimit {
+  return featureLevel < LARGE_VALUES_LEVEL
+    ? {
+        bytes: SMALL_VALUE_BYTES_MAX,
+        hint: "service.value.bytes.max applies once the cluster's upgrade is finalized",
+      }
+    : { bytes: valueBytesMax, hint: 'raise service.value.bytes.max, or pass a reference to the data' }
+}
+
+/** Decoding takes time, so only small values become strings. An older leader accepts nothing else. */
+function textOf({ bytes }: RawJson, port: LimitSource): ValueText {
+  return bytes.length > DECODED_BYTES_MAX && port.featureLevel >= LARGE_VALUES_LEVEL
+    ? bytes
+    : bytes.toString()
 }
 
 const enqueueJob = defineRoute('POST', '/v1/queues/:queue/jobs', {
@@ -92,7 +120,7 @@ async function enqueue(queues: QueueFacade, request: QueueRequest, jobs: readonl
 }
 
 /** Returns the kind of outbox row that enqueues a job. */
-export function jobRows(port: RowKind['port']): RowKind {
+export function jobRows(port: RowKind['port'] & LimitSource): RowKind {
   return {
     name: 'job',
     resourceType: 'queue',
@@ -102,22 +130,22 @@ export function jobRows(port: RowKind['port']): RowKind {
     prepare(queue, body: Validated<typeof NEW_JOB_SCHEMA>, ageMs) {
       // A delay counts from the insert.
       const job = body.delay_ms ? { ...body, delay_ms: body.delay_ms - ageMs } : body
-      return { partition: port.partitionOf(queue), change: { queue, job: toNewJob(job, 'the job', port) } }
+      return {
+        partition: port.partitionOf(queue),
+        change: { queue, job: toNewJob(job, 'the job', port) },
+      }
     },
   }
 }
 
 /** Converts a job of a request, or ends the request if the job exceeds a limit. */
-function toNewJob(
-  job: Validated<typeof NEW_JOB_SCHEMA>,
-  label: string,
-  port: { featureLevel: number },
-): NewJob {
+function toNewJob(job: Validated<typeof NEW_JOB_SCHEMA>, label: string, port: LimitSource): NewJob {
+  const limit = valueLimitOf(port)
   const tooWide = priorityError(job, port.featureLevel)
   if (tooWide !== null) failWith(jobProblem('bad-request', tooWide))
   const { bytes, depth } = job.payload as RawJson
-  if (bytes.length > VALUE_BYTES_MAX) {
-    const detail = `the payload of ${label} has ${bytes.length} bytes, but the maximum is ${VALUE_BYTES_MAX}: store the data elsewhere and enqueue a reference to it`
+  if (bytes.length > limit.bytes) {
+    const detail = `the payload of ${label} has ${bytes.length} bytes, but the maximum is ${limit.bytes}: ${limit.hint}`
     failWith(jobProblem('payload-too-large', detail))
   }
   if (depth > VALUE_DEPTH_MAX) {
@@ -136,7 +164,7 @@ function toNewJob(
       ),
     )
   return {
-    payload: bytes.toString(),
+    payload: textOf(job.payload as RawJson, port),
     name: job.name,
     retry: job.retry,
     debounces: job.debounce,
@@ -173,7 +201,17 @@ const getJob = defineRoute('GET', '/v1/queues/:queue/jobs/:id', {
     const { queue, id } = request.parameters
     const includesExpired = request.query.include_expired ?? false
     const reply = await queues.query({ kind: 'show-job', queue, id, includesExpired }, 'job', request)
-    return jsonTextResponse(jobText(queue, reply, reply.attempts))
+    const payload = await queues.load(queue, reply.payload, request)
+    const last = await queues.load(queue, reply.last, request)
+    if ((reply.payload?.large && !payload?.text) || (reply.last?.large && !last?.text))
+      return jobsUnavailableProblem({ rejected: 'unavailable' })
+    // Only the last record can have a result.
+    const attempts = reply.attempts.map((each) =>
+      'large' in each.record ? { ...each, record: last! } : each,
+    )
+    return jsonTextResponse(
+      jobText(queue, { job: reply.job, payload, last }, attempts, request.query.omit_large),
+    )
   },
 })
 
@@ -215,7 +253,10 @@ const reportJobs = defineRoute('POST', '/v1/queues/:queue/reports', {
   body: JOB_REPORTS_SCHEMA,
   responseSchemas: { 200: REPORT_RESULTS_SCHEMA },
   async handle(request, queues: QueueFacade) {
-    const reports = request.body.reports.map(toReport)
+    const reports = request.body.reports.map((report) => toReport(report, queues.port))
+    const resultBytes = sumBy(reports, ({ result = '' }) => Buffer.byteLength(result))
+    if (resultBytes > OLD_RESULTS_BYTES_MAX && queues.port.featureLevel < LARGE_VALUES_LEVEL)
+      return jobProblem('payload-too-large', `the results have ${resultBytes} bytes: send smaller batches`)
     const { statuses, jobs } = await poll(queues, request, reports, request.body.take, 0)
     const results = statuses.map((status) => ({ status }))
     return rawJsonResponse({ results }, { jobs: leasedJobsText(jobs) })
@@ -223,13 +264,14 @@ const reportJobs = defineRoute('POST', '/v1/queues/:queue/reports', {
 })
 
 /** Converts a report of a request. A result that exceeds a limit is dropped, because the work is done. */
-function toReport(report: Validated<typeof JOB_REPORT_SCHEMA>): JobReport {
+function toReport(report: Validated<typeof JOB_REPORT_SCHEMA>, port: LimitSource): JobReport {
   const { id, token, action, error, retryable: isRetryable, delay_ms: delayMs, progress } = report
   const result = report.result as RawJson | undefined
   const log = report.log?.slice(-LENGTHS_MAX.log)
-  const dropReason = action === 'complete' && (error || (result && exceededLimit(result)))
+  const dropReason = action === 'complete' && (error || (result && exceededLimit(result, valueLimitOf(port))))
   if (dropReason) return { id, token, action, error: dropReason, progress, log }
-  if (action === 'complete') return { id, token, action, result: result?.bytes.toString(), progress, log }
+  if (action === 'complete')
+    return { id, token, action, result: result && textOf(result, port), progress, log }
   const { at_most_once: isAtMostOnce, start: isStart, safe_to_repeat: isSafeToRepeat } = report
   if (action !== 'fail')
     return { id, token, action, delayMs, isAtMostOnce, isStart, isSafeToRepeat, progress, log }
@@ -240,9 +282,9 @@ function toReport(report: Validated<typeof JOB_REPORT_SCHEMA>): JobReport {
   return { id, token, action, ...failure, isHandled: report.handled, progress, log }
 }
 
-function exceededLimit({ bytes, depth }: RawJson): string | null {
-  if (bytes.length > VALUE_BYTES_MAX)
-    return `it has ${bytes.length} bytes, but the maximum is ${VALUE_BYTES_MAX}`
+function exceededLimit({ bytes, depth }: RawJson, limit: ValueLimit): string | null {
+  if (bytes.length > limit.bytes)
+    return `it has ${bytes.length} bytes, but the maximum is ${limit.bytes}: ${limit.hint}`
   return depth > VALUE_DEPTH_MAX
     ? `it is nested ${depth} levels deep, but the maximum is ${VALUE_DEPTH_MAX}`
     : null

@@ -23,8 +23,6 @@ import { JOB_ACTIONS, JOB_STATES, WAITING_REASONS } from '../state/job-commands.
 import { ATTEMPT_OUTCOMES } from '../state/job-values.ts'
 import { TEXTS_MAX } from '../state/text-table.ts'
 
-/** The maximum size of a job's payload or result, as JSON text. */
-export const VALUE_BYTES_MAX = 256 * 1024
 /** The maximum number of jobs that one request can enqueue, take or report. */
 const BATCH_JOBS_MAX = 1_000
 /** The maximum duration of a long poll. It is limited because requests forwarded between brokers time out. */
@@ -41,7 +39,8 @@ const TOKEN = integer(
   },
 )
 const PAYLOAD = {
-  description: 'The input of the job: any JSON value of up to 256 KiB. Its text is preserved exactly.',
+  description:
+    'The input of the job: any JSON value of up to 16 MiB (`service.value.bytes.max`). Its text is preserved exactly.',
 } as const
 
 const GROUP = string(
@@ -179,7 +178,17 @@ const LISTED_FIELDS = {
 
 const LISTED_JOB = object('ListedJob', {
   description: 'A job with its payload and last error.',
-  ...withOptional({ ...HEADER_FIELDS, ...RUN_FIELDS, ...OPTIONAL_JOB_FIELDS }, LISTED_FIELDS),
+  ...withOptional(
+    {
+      ...HEADER_FIELDS,
+      ...RUN_FIELDS,
+      ...OPTIONAL_JOB_FIELDS,
+      payload_omitted: boolean(
+        'Set if the payload exceeds 512 KiB. `payload` is then null, and the fields that are stored with it, such as `group`, are missing. Get the job to see them.',
+      ),
+    },
+    LISTED_FIELDS,
+  ),
 })
 
 const ATTEMPT = object('JobAttempt', {
@@ -204,7 +213,13 @@ const ATTEMPT = object('JobAttempt', {
 export const JOB_SCHEMA = object('Job', {
   description: 'A job with its payload, result and attempts.',
   ...withOptional(
-    { ...HEADER_FIELDS, ...RUN_FIELDS, ...OPTIONAL_JOB_FIELDS },
+    {
+      ...HEADER_FIELDS,
+      ...RUN_FIELDS,
+      ...OPTIONAL_JOB_FIELDS,
+      payload_omitted: boolean('Set if `payload` is null because of `omit_large`.'),
+      result_omitted: boolean('Set if `result` is null because of `omit_large`.'),
+    },
     {
       ...LISTED_FIELDS,
       result: {
@@ -244,6 +259,7 @@ export const JOB_FILTER = {
 } as const
 
 export const JOB_QUERY = {
+  omit_large: boolean('If true, a payload or result above 512 KiB is left out.'),
   include_expired: boolean(
     'If true, a job that ended in the last 10 seconds is returned even if retention has removed it, unless its queue is nearly full. Set this when you poll for the outcome.',
   ),
@@ -444,7 +460,10 @@ export const JOB_REPORT_SCHEMA = exactObject('JobReport', {
       ['renew', 'complete', 'fail', 'release', 'abandon'],
       '`renew` extends the lease by its original duration. `complete` and `fail` end the attempt. `release` returns the job to the queue. It uses an attempt only if `retry.stalls` is 0 or the job is at-most-once, and never with `safe_to_repeat`. `abandon` has the effect of an expired lease: send it if you have stopped the work because you could not renew.',
     ),
-    result: { description: 'For `complete`: the result of the job, any JSON value of up to 256 KiB.' },
+    result: {
+      description:
+        'For `complete`: the result of the job, any JSON value of up to 16 MiB (`service.value.bytes.max`).',
+    },
     error: string(
       'For `fail`: the error message. For `complete`: why the worker cannot send the result. It is truncated to 10,000 characters.',
     ),

@@ -15,7 +15,7 @@ import {
 import { SCAN_BYTES_MAX } from '../state/job-queries.ts'
 import { jobNumberOfId } from '../state/job-row.ts'
 import { type AttemptRecord, decodeValue, type JobHeader } from '../state/job-values.ts'
-import { formatTime, jobText, rawJsonResponse } from './job-json.ts'
+import { arrayText, formatTime, jobText, rawJsonResponse } from './job-json.ts'
 import {
   BULK_ACTION_SCHEMA,
   BULK_RESULT_SCHEMA,
@@ -34,6 +34,8 @@ const STEPS_MAX = 20
 const STEP_JOBS = 500
 /** The size of the values that a search reads in one of its user's time slices. */
 const SLICE_BYTES = 64 * 1024
+/** The slices of a large value overlap by more than the longest search text takes with escapes. */
+const OVERLAP_BYTES = 2 * 1024
 /** Larger than every job number. */
 const NUMBER_END = 2 ** 46
 
@@ -67,7 +69,7 @@ const listJobs = defineRoute('GET', '/v1/queues/:queue/jobs', {
     const { limit } = request.query
     const page = await findJobs(queues, request, request.query, { limit, values: 'errors' })
     const texts = page.jobs.map((job) => jobText(request.parameters.queue, job))
-    return rawJsonResponse({ next: toCursor(page) }, { jobs: `[${texts.join()}]` })
+    return rawJsonResponse({ next: toCursor(page) }, { jobs: arrayText(texts) })
   },
 })
 
@@ -207,7 +209,7 @@ async function findJobs(
     const step =
       text === undefined ? { limit: freeCount } : ({ limit: STEP_JOBS, values: 'results' } as const)
     const page = await queues.query({ ...query, ...step, after, before }, 'jobs', request)
-    const matches = text === undefined ? page.jobs : await filterByText(page.jobs, text, request)
+    const matches = text === undefined ? page.jobs : await filterByText(page.jobs, text, queues, request)
     jobs.push(...matches.slice(0, freeCount))
     bytes += sumBy(matches, lengthOf)
     const next = matches.length > freeCount ? jobNumberOfId(jobs.at(-1)!.job.id) : page.next
@@ -236,14 +238,27 @@ function parseTime(name: string, text: string | undefined): number | undefined {
   return parseRfc3339(text) ?? failWith(jobProblem('bad-request', `${name} must ${TIMESTAMP_REQUIREMENT}`))
 }
 
-async function filterByText(jobs: readonly StoredJob[], text: string, { traffic }: QueueRequest) {
+async function filterByText(
+  jobs: readonly StoredJob[],
+  text: string,
+  queues: QueueFacade,
+  request: QueueRequest,
+) {
+  const { parameters, traffic } = request
+  const lowerCase = text.toLowerCase()
   const matches: StoredJob[] = []
   let bytes = 0
   for (const job of jobs) {
-    bytes += lengthOf(job)
-    if (bytes >= SLICE_BYTES) await traffic?.nextSlice(bytes)
-    bytes %= SLICE_BYTES
-    if (containsText(job, text)) matches.push(job)
+    const payload = await queues.load(parameters.queue, job.payload, request)
+    const last = await queues.load(parameters.queue, job.last, request)
+    for (const part of searchedTexts({ ...job, payload, last })) {
+      bytes += part.length
+      if (bytes >= SLICE_BYTES) await traffic?.nextSlice(bytes)
+      bytes %= SLICE_BYTES
+      if (!part.toLowerCase().includes(lowerCase)) continue
+      matches.push(job)
+      break
+    }
   }
   return matches
 }
@@ -252,22 +267,16 @@ function lengthOf({ payload, last }: StoredJob): number {
   return (payload?.text?.length ?? 0) + (last?.text?.length ?? 0)
 }
 
-function containsText({ payload, last }: StoredJob, text: string): boolean {
+function* searchedTexts({ payload, last }: StoredJob): Iterable<string> {
   const [{ deduplicationId, group, traceparent }, payloadText] = decodeValue<JobHeader>(payload?.text)
   const [{ error, errorType, errorCause, errorStack }, result] = decodeValue<AttemptRecord>(last?.text)
-  const parts = [
-    ...spellingsOf(payloadText),
-    ...spellingsOf(result),
-    deduplicationId,
-    group,
-    traceparent,
-    error,
-    errorType,
-    errorCause,
-    errorStack,
-  ]
-  const lowerCase = text.toLowerCase()
-  return parts.some((part) => part?.toLowerCase().includes(lowerCase))
+  for (const field of [deduplicationId, group, traceparent, error, errorType, errorCause, errorStack])
+    if (field !== undefined) yield field
+  for (const json of [payloadText, result])
+    if (typeof json === 'string') yield* spellingsOf(json)
+    else
+      for (let at = 0; at < json.length; at += SLICE_BYTES)
+        yield* spellingsOf(json.toString('utf8', at, at + SLICE_BYTES + OVERLAP_BYTES))
 }
 
 /** Returns JSON text, and the same with its escapes decoded. */

@@ -11,10 +11,12 @@ import type {
   JobQuery,
   JobReply,
   JobReport,
+  LeasedJob,
   QueueState,
   TakeRequest,
 } from '../state/job-commands.ts'
 import { queueNotFound } from '../state/job-rejections.ts'
+import type { JobValue } from '../state/job-values.ts'
 import { jobProblem, jobsUnavailableProblem } from './problems.ts'
 import { withReplyMemory } from './reply-memory.ts'
 
@@ -25,6 +27,7 @@ const RETAKES_MAX = 100
 const TAKE_ID_BYTES = 12
 
 type Port = RoutePort<JobCommand, JobReply, JobQuery>
+type Take = Extract<JobCommand, { kind: 'poll' }> & { readonly take: TakeRequest }
 type ReplyOf<Kind> = Extract<JobReply, { readonly kind: Kind }>
 
 /**
@@ -56,12 +59,9 @@ export class QueueFacade {
    * Submits a poll that leases jobs. Jobs whose payloads are unreadable are left out and delayed, so that they
    * use no attempt and do not block the queue.
    */
-  async take(
-    poll: Extract<JobCommand, { kind: 'poll' }> & { readonly take: TakeRequest },
-    request: HttpRequest,
-  ): Promise<ReplyOf<'polled'>> {
+  async take(poll: Take, request: HttpRequest): Promise<ReplyOf<'polled'>> {
     const reply = await this.submit(poll, 'polled', request)
-    let { jobs } = reply
+    let jobs = await this.#withPayloads(poll, reply.jobs, request)
     for (let count = 0; jobs.some(({ payload }) => payload.isUnreadable); count++) {
       const reports = jobs
         .filter(({ payload }) => payload.isUnreadable)
@@ -77,9 +77,34 @@ export class QueueFacade {
       jobs = jobs.filter(({ payload }) => !payload.isUnreadable)
       const take = jobs.length === 0 && count < RETAKES_MAX ? { ...poll.take, waitMs: 0 } : undefined
       const next = await this.submit({ ...poll, reports, take }, 'polled', request)
-      if (take !== undefined) jobs = next.jobs
+      if (take !== undefined) jobs = await this.#withPayloads(poll, next.jobs, request)
     }
     return { ...reply, jobs }
+  }
+
+  /** Reads the large payloads of leased jobs. If that fails, the jobs return to the queue without using an attempt. */
+  async #withPayloads({ queue, take }: Take, jobs: readonly LeasedJob[], request: HttpRequest) {
+    if (!jobs.some(({ payload }) => payload.large)) return jobs
+    try {
+      const loaded: LeasedJob[] = []
+      for (const job of jobs) loaded.push({ ...job, payload: await this.load(queue, job.payload, request) })
+      // A job without a payload has been deleted meanwhile.
+      return loaded.filter(({ payload }) => payload.text !== null || payload.isUnreadable)
+    } catch (error) {
+      this.withdraw(queue, take.id, request)
+      throw error
+    }
+  }
+
+  /** Reads a value that a reply has left out because it is large, once the response has memory for it. */
+  async load<Value extends JobValue | undefined>(
+    queue: string,
+    value: Value,
+    request: HttpRequest,
+  ): Promise<Value | JobValue> {
+    if (value?.large === undefined) return value
+    await request.reserveResponse?.(value.large.bytes)
+    return (await this.query({ kind: 'read-value', queue, key: value.large.key }, 'value', request)).value
   }
 
   /** Returns a `TakeRequest.id` that is unique across brokers and restarts. */

@@ -1,12 +1,12 @@
 import { ByteBudget } from '../../../base/byte-budget.ts'
 import { failWith, recheckAccess } from '../../../endpoint/http-problem.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
+import { LARGE_VALUE_BYTES } from '../../../model/broker/large-values.ts'
 import type { JobCommand, JobQuery } from '../state/job-commands.ts'
 import { ERROR_MESSAGES_MAX, SCAN_BYTES_MAX } from '../state/job-queries.ts'
 import { TAKE_BYTES_MAX } from '../state/leases/allowance.ts'
 import { LISTED_WORKERS_MAX, MISSING_HANDLERS_MAX } from '../state/queue-activity.ts'
 import { TEXTS_MAX } from '../state/text-table.ts'
-import { VALUE_BYTES_MAX } from './job-schemas.ts'
 import { jobsUnavailableProblem } from './problems.ts'
 
 /** The total size of the replies that one user may await on one broker. */
@@ -43,20 +43,20 @@ export async function withReplyMemory<Reply>(
   })
 }
 
-/** Returns 0 for a small reply, and for a long poll, which would hold its reservation while it is idle. */
+/** Returns 0 for a small reply, for a large value, which has its own budget, and for a long poll, which would hold its reservation while it is idle. */
 function replyBytesMax(message: JobCommand | JobQuery): number {
   switch (message.kind) {
     case 'poll':
       // `countMax` is no bound, because a repeated request returns the leases of the first.
       return message.take?.waitMs === 0 ? TAKE_BYTES_MAX : 0
     case 'show-job':
-      return 4 * VALUE_BYTES_MAX
+      return 2 * LARGE_VALUE_BYTES
     case 'show-activity':
       return (TEXTS_MAX + LISTED_WORKERS_MAX * (1 + MISSING_HANDLERS_MAX)) * LIST_ENTRY_BYTES
     case 'list-errors':
       return ERROR_MESSAGES_MAX * ERROR_RECORD_BYTES_MAX
     case 'list-jobs':
-      return message.limit * LIST_ENTRY_BYTES + (message.values ? SCAN_BYTES_MAX + 2 * VALUE_BYTES_MAX : 0)
+      return message.limit * LIST_ENTRY_BYTES + (message.values ? SCAN_BYTES_MAX + LARGE_VALUE_BYTES : 0)
     case 'list-queues':
       return message.page.limit * LIST_ENTRY_BYTES
     default:

@@ -1,5 +1,5 @@
 import { jobNumberOfKey, payloadKey, slotOfKey } from './job-values.ts'
-import { allocateRows, read24, read48, rowsOf, write24, write48 } from './row-fields.ts'
+import { allocateRows, read48, readSize, rowsOf, write48, writeSize } from './row-fields.ts'
 import { SortedRows } from './sorted-rows.ts'
 
 /** The location of an attempt's record or progress on disk. */
@@ -28,7 +28,7 @@ export function encodeAttemptValues(values: readonly AttemptValue[]): Buffer {
   for (const { key, offset, bytes, errorHash, messageHash } of values) {
     writeKey(rows, at, key)
     write48(rows, at + 7, offset)
-    write24(rows, at + 13, bytes)
+    writeSize(rows, at + 13, bytes)
     rows.setInt32(at + 16, errorHash)
     rows.setUint32(at + 20, messageHash)
     at += ROW_BYTES
@@ -93,7 +93,7 @@ function decodeRow(rows: DataView, at: number): AttemptValue {
   return {
     key: payloadKey({ number: read48(rows, at) }) + rows.getUint8(at + 6),
     offset: read48(rows, at + 7),
-    bytes: read24(rows, at + 13),
+    bytes: readSize(rows, at + 13),
     errorHash: rows.getInt32(at + 16),
     messageHash: rows.getUint32(at + 20),
   }

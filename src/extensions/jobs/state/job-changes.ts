@@ -1,4 +1,5 @@
-import type { ServiceContext, ValueWrite } from '../../../state-machine/service/service-machine.ts'
+import type { ServiceContext, ValueText, ValueWrite } from '../../../state-machine/service/service-machine.ts'
+import { valueBytesOf } from '../../../state-machine/service/values/value-block.ts'
 import { type AttemptValue, encodeAttemptValues, VALUE_MEMORY_BYTES } from './attempt-index.ts'
 import type { JobDependencies } from './dependencies/dependency-index.ts'
 import type { JobTimer } from './job-commands.ts'
@@ -22,6 +23,8 @@ import {
   nextSequence,
   progressKey,
   recordKey,
+  type ValueContent,
+  withBody,
 } from './job-values.ts'
 import { SHORT_ERROR_LENGTH } from './leases/attempts.ts'
 import type { Lease } from './leases/lease-index.ts'
@@ -146,7 +149,7 @@ export class JobChanges {
     lease: Lease | undefined,
     outcome: AttemptRecord['outcome'],
     error: AttemptError | null,
-    result = '',
+    result: ValueText = '',
   ): Job {
     const { wallMs: endedMs, queue } = this
     const { owner = '', startedMs = endedMs } = lease ?? {}
@@ -167,7 +170,7 @@ export class JobChanges {
       const header = this.#encodeRecord({ attempt, owner, startedMs, endedMs, outcome, ...error })
       last = this.#lastRecord = { lease, attempt, outcome, error, header }
     }
-    this.store(recordKey(job, 0), last.header + result, error)
+    this.store(recordKey(job, 0), withBody(last.header, result), error)
     if (job.isScheduled) this.#runErrors.set(job.number, error?.error)
     if (job.sequence >= HISTORY_ATTEMPTS_MAX) this.#removeRecord(job, HISTORY_ATTEMPTS_MAX)
     if (job.sequence > 0 && this.isFull()) this.#removeRecord(job, 1)
@@ -185,13 +188,14 @@ export class JobChanges {
   }
 
   /** Stores a value of an attempt. An empty text removes the value. */
-  store(key: number, text: string, error: AttemptError | null = null): void {
+  store(key: number, content: string | ValueContent, error: AttemptError | null = null): void {
+    const value = typeof content === 'string' ? { key, text: content } : { key, ...content }
     const errorHash = error === null ? 0 : this.queue.hasher.errorType(error.errorType)
     const messageHash = error === null ? 0 : this.queue.hasher.errorMessage(error.errorType, error.error)
-    const bytes = Buffer.byteLength(text)
+    const bytes = valueBytesOf(value)
     this.#storedBytes += bytes
     this.#attempts.push({ key, offset: 0, bytes, errorHash, messageHash })
-    if (text !== '') this.values.push({ key, text })
+    if (bytes > 0) this.values.push(value)
   }
 
   toDecision(): Omit<JobDecision, 'replies' | 'next'> {

@@ -1,10 +1,10 @@
 import type { PageRequest } from '../../../base/page-collector.ts'
 import type { VersionCondition } from '../../../endpoint/version-condition.ts'
 import type { Owner } from '../../../model/security/owner.ts'
-import type { StoredValue } from '../../../state-machine/service/service-machine.ts'
+import type { StoredValue, ValueText } from '../../../state-machine/service/service-machine.ts'
 import type { TimerChange } from '../../../state-machine/state-machine.ts'
 import type { QueueSettings } from '../queue-settings.ts'
-import type { AttemptError, AttemptProgress, JobHeader } from './job-values.ts'
+import type { AttemptError, AttemptProgress, JobHeader, JobValue } from './job-values.ts'
 import type { QueueMinute } from './queue-history.ts'
 
 /**
@@ -32,7 +32,7 @@ export type JobAction = (typeof JOB_ACTIONS)[number]
 /** A job to enqueue. In `dependsOn`, `#N` refers to the earlier job with index N in the same command. */
 export interface NewJob extends JobHeader {
   /** JSON text. */
-  readonly payload: string
+  readonly payload: ValueText
   readonly delayMs?: number | undefined
   /** When the job is due, in epoch ms. It replaces `delayMs`. */
   readonly runAtMs?: number | undefined
@@ -73,7 +73,7 @@ export interface JobReport extends AttemptError, AttemptProgress {
   /** `abandon` means that the worker has stopped, because it could not renew the lease in time. */
   readonly action: 'renew' | 'complete' | 'fail' | 'release' | 'abandon'
   /** JSON text. */
-  readonly result?: string | undefined
+  readonly result?: ValueText | undefined
   /** If false, `fail` is permanent even if attempts remain. */
   readonly isRetryable?: boolean | undefined
   /** For `fail`: the job ends as cancelled. With `isRetryable`, another job retries its work. */
@@ -171,6 +171,8 @@ export type JobQuery =
       readonly id: string
       readonly includesExpired?: boolean
     }
+  /** Reads a `JobValue` that a reply has left out. */
+  | { readonly kind: 'read-value'; readonly queue: string; readonly key: number }
   | { readonly kind: 'list-errors'; readonly queue: string; readonly name?: string | undefined }
   | JobScan
 
@@ -289,14 +291,14 @@ export interface StoredJob {
   readonly job: JobSummary
   /** Set by a scan. */
   readonly revision?: JobRevision
-  readonly payload?: StoredValue
+  readonly payload?: JobValue
   /** The record of the last attempt that has ended. */
-  readonly last?: StoredValue | undefined
+  readonly last?: JobValue | undefined
 }
 
 /** One attempt in a job's history. A running attempt has a lease instead of a record. */
 export interface StoredAttempt {
-  readonly record: StoredValue | { readonly owner: string; readonly startedMs: number }
+  readonly record: JobValue | { readonly owner: string; readonly startedMs: number }
   readonly progress: StoredValue
 }
 
@@ -313,7 +315,7 @@ export interface LeasedJob {
   /** Whether the job was leased before, even if that used no attempt. */
   readonly isRedelivered: boolean
   /** See `encodeValue`. The header is a `JobHeader`. */
-  readonly payload: StoredValue
+  readonly payload: JobValue
   readonly timeoutMs?: number | undefined
 }
 
@@ -341,6 +343,7 @@ export type JobReply =
   | { readonly kind: 'queues-found'; readonly names: readonly string[] }
   /** One ID for each job of an `enqueue`. `duplicates` has the indexes of the jobs that already existed, or were replaced. */
   | { readonly kind: 'enqueued'; readonly ids: readonly string[]; readonly duplicates: readonly number[] }
+  | { readonly kind: 'value'; readonly value: StoredValue }
   | { readonly kind: 'activity'; readonly activity: QueueActivity }
   /** The reply to `change-job`. For `delete`, it has the state before the deletion. */
   | { readonly kind: 'job-changed'; readonly job: JobSummary }

@@ -1,3 +1,4 @@
+import { LARGE_VALUE_BYTES } from '../../../model/broker/large-values.ts'
 import { QUEUE_HEADER } from '../../../model/formats/job-headers.ts'
 import { textHeader } from '../../../protocol/record-fields.ts'
 import { routeOrWait } from '../../../state-machine/service/output-buffer/placeholder-routes.ts'
@@ -7,6 +8,7 @@ import {
   type EffectRecord,
   NO_CHANGE,
   type ServiceContext,
+  type ValueText,
 } from '../../../state-machine/service/service-machine.ts'
 import { queueOwnerPermissions } from '../queue-settings.ts'
 import type { JobDecision } from './job-decision.ts'
@@ -36,10 +38,11 @@ export function writeDeadLetters(queue: Queue, timerId: number, context: Service
   if (queueDenialReason(queue.stored, context.denialOf) !== null) return NO_CHANGE
   let freeBytes = STEP_BYTES_MAX
   const jobs = queue.jobs.first('dead-lettering', STEP_LETTERS_MAX, (job) => {
-    const hasSpace = freeBytes > 0
+    const hasSpace = freeBytes > 0 && (job.payloadBytes <= LARGE_VALUE_BYTES || !hasLargeOutput(context))
     freeBytes -= job.payloadBytes + (queue.jobs.attempts.get(recordKey(job, 1))?.bytes ?? 0)
     return hasSpace
   })
+  if (jobs.length === 0) return NO_CHANGE
   const failed = jobs.map((job): Job => ({ ...job, stage: 'failed' }))
   if (settings.dead_letter === undefined) return { events: jobEvents(queue, failed) }
   const texts = context.tryReadValues(
@@ -60,11 +63,16 @@ export function writeDeadLetters(queue: Queue, timerId: number, context: Service
   return { events: jobEvents(queue, failed.slice(0, effects.length)), effects }
 }
 
+/** The output buffer is in memory, so it takes one large dead letter at a time. The others wait on disk. */
+function hasLargeOutput(context: ServiceContext): boolean {
+  return Array.from(context.pendingRecords()).some(({ value }) => (value?.length ?? 0) > LARGE_VALUE_BYTES)
+}
+
 function deadLetter(
   { stored, jobs }: Queue,
   job: Job,
   error: string,
-  payloadText?: string | null,
+  payloadText?: ValueText | null,
 ): EffectRecord {
   const [header, payload] = decodeValue<JobHeader>(payloadText)
   const id = jobIdOf(job)
@@ -81,7 +89,11 @@ function deadLetter(
     textHeader(ERROR_HEADER, error),
     textHeader(QUEUE_HEADER, stored.name),
   ]
-  return { key: Buffer.from(id), value: Buffer.from(payload), headers }
+  return {
+    key: Buffer.from(id),
+    value: typeof payload === 'string' ? Buffer.from(payload) : payload,
+    headers,
+  }
 }
 
 /** Returns the queue name if an output record is a job's dead letter. */

@@ -1,5 +1,6 @@
 import { sumBy } from '../../../base/collections.ts'
 import { replyWith, type ServiceContext } from '../../../state-machine/service/service-machine.ts'
+import { valueBytesOf } from '../../../state-machine/service/values/value-block.ts'
 import { priorityError, YEAR_MS } from '../queue-settings.ts'
 import { hashOfRunKey } from '../run-messages.ts'
 import { holdsDeduplicationId } from './deduplication.ts'
@@ -18,7 +19,7 @@ import {
   TAG_COUNT,
 } from './job-row.ts'
 import { FIRST_RECORD_BYTES, HASH_BYTES, JOB_BYTES } from './job-table.ts'
-import { encodeValue, payloadKey } from './job-values.ts'
+import { encodeValue, payloadKey, type ValueContent, withBody } from './job-values.ts'
 import { GROUP_BYTES, GROUPS_MAX } from './limits/job-groups.ts'
 import {
   type Queue,
@@ -137,13 +138,13 @@ class EnqueueBatch {
         changes.set({ ...(changes.get(other.number) ?? other), hash: null, isSuperseded })
   }
 
-  #store(job: Job, text: string, holder: Job | undefined): void {
+  #store(job: Job, text: ValueContent, holder: Job | undefined): void {
     this.changes.set(job)
     // A batch stores only a job's last payload. A checkpoint would copy that once for each earlier one.
     const earlier = holder ? this.added.indexOf(holder) : -1
     const slot = earlier < 0 ? this.added.length : earlier
     this.added[slot] = job
-    this.changes.values[slot] = { key: payloadKey(job), text }
+    this.changes.values[slot] = { key: payloadKey(job), ...text }
   }
 }
 
@@ -226,13 +227,11 @@ function resolveIds(
   return [...ids]
 }
 
-function payloadText(job: NewJob, dependsOn: readonly string[] | undefined): string {
+function payloadText(job: NewJob, dependsOn: readonly string[] | undefined): ValueContent {
   const { deduplicationId, group, traceparent, tracestate, run } = job
   const hasHeader = (deduplicationId ?? group ?? dependsOn ?? traceparent ?? run) !== undefined
-  return encodeValue(
-    hasHeader ? { deduplicationId, group, dependsOn, traceparent, tracestate, run } : null,
-    job.payload,
-  )
+  const header = hasHeader ? { deduplicationId, group, dependsOn, traceparent, tracestate, run } : null
+  return withBody(encodeValue(header), job.payload)
 }
 
 function createJob(
@@ -244,7 +243,7 @@ function createJob(
     hash,
     text,
     texts,
-  }: Pick<Job, 'number' | 'nameId' | 'hash'> & { text: string; texts: PlannedTexts },
+  }: Pick<Job, 'number' | 'nameId' | 'hash'> & { text: ValueContent; texts: PlannedTexts },
   { wallMs, random }: ServiceContext,
 ): Job {
   const { runAtMs, priority = 0, timeoutMs = 0, group, dependsOn, runKey } = newJob
@@ -267,7 +266,7 @@ function createJob(
     enqueuedMs: wallMs,
     atMs: wallMs + delayMs,
     payloadOffset: 0,
-    payloadBytes: Buffer.byteLength(text),
+    payloadBytes: valueBytesOf(text),
     group: hasher.group(group),
     timeoutMs,
     // An absolute time stays as it is if the clock steps back.

@@ -13,7 +13,14 @@ import {
   jobIdOf,
   STATE_OF_STAGE,
 } from './job-row.ts'
-import { type AttemptError, type AttemptRecord, encodeValue, payloadKey, progressKey } from './job-values.ts'
+import {
+  type AttemptError,
+  type AttemptRecord,
+  encodeValue,
+  payloadKey,
+  progressKey,
+  readJobValue,
+} from './job-values.ts'
 import type { Allowance } from './leases/allowance.ts'
 import {
   AT_MOST_ONCE,
@@ -337,7 +344,7 @@ function failAttempt(
 }
 
 function leasedJob(queue: Queue, job: Job, id: string, { token }: Lease, context: ServiceContext): LeasedJob {
-  const payload = context.readValue(payloadKey(job), true)
+  const payload = readJobValue(context, payloadKey(job), job.payloadBytes, true)
   const name = queue.jobs.names.get(job.nameId).text || undefined
   const { attempt, isAtMostOnce, enqueuedMs } = job
   return {

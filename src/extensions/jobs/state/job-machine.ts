@@ -173,6 +173,7 @@ export class JobMachine implements ServiceMachine<Command, QueueEvent, JobReply,
   }
 
   query(query: JobQuery | QueueLookup, context: ServiceContext): JobReply {
+    if (query.kind === 'read-value') return { kind: 'value', value: context.readValue(query.key, true) }
     if (query.kind !== 'find-queues') return this.#queues.query(query, context)
     return { kind: 'queues-found', names: query.names.filter((name) => this.#store.get(name) !== undefined) }
   }

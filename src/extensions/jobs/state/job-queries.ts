@@ -3,7 +3,14 @@ import type { ServiceContext } from '../../../state-machine/service/service-mach
 import { revisionOf } from './deduplication.ts'
 import type { JobReply, JobScan, JobSummary, StoredAttempt, StoredJob } from './job-commands.ts'
 import { isFinished, isRunning, type Job, jobIdOf, LAST_STATE_OF_STAGE } from './job-row.ts'
-import { HISTORY_ATTEMPTS_MAX, jobNumberOfKey, payloadKey, progressKey, recordKey } from './job-values.ts'
+import {
+  HISTORY_ATTEMPTS_MAX,
+  jobNumberOfKey,
+  payloadKey,
+  progressKey,
+  readJobValue,
+  recordKey,
+} from './job-values.ts'
 import type { Queue } from './queue-store.ts'
 
 /** A step of a scan ends with the job that takes its stored values past this size. */
@@ -21,13 +28,15 @@ export function showJob(
   queue: Queue,
   job: Job,
   unhandled: ReadonlySet<number>,
-  { readValue }: ServiceContext,
+  context: ServiceContext,
 ): JobReply {
+  const { readValue } = context
+  const readRecord = (key: number) => readJobValue(context, key, queue.jobs.attempts.get(key)?.bytes)
   const attempts: StoredAttempt[] = []
   for (let age = Math.min(job.sequence, HISTORY_ATTEMPTS_MAX); age > 0; age--)
     if (queue.jobs.attempts.get(recordKey(job, age)) !== undefined)
-      attempts.push({ record: readValue(recordKey(job, age)), progress: readValue(progressKey(job, age)) })
-  const last = job.sequence > 0 ? readValue(recordKey(job, 1)) : undefined
+      attempts.push({ record: readRecord(recordKey(job, age)), progress: readValue(progressKey(job, age)) })
+  const last = job.sequence > 0 ? readRecord(recordKey(job, 1)) : undefined
   const lease = queue.leases.get(jobIdOf(job))
   if (lease !== undefined) {
     const { owner, startedMs = job.atMs } = lease
@@ -36,7 +45,7 @@ export function showJob(
   return {
     kind: 'job',
     job: summarize(queue, job, unhandled),
-    payload: readValue(payloadKey(job)),
+    payload: readJobValue(context, payloadKey(job), job.payloadBytes),
     last,
     attempts,
   }
@@ -47,8 +56,9 @@ export function scanJobs(
   queue: Queue,
   query: JobScan,
   unhandled: ReadonlySet<number>,
-  { readValue, wallMs }: ServiceContext,
+  context: ServiceContext,
 ): JobReply {
+  const { wallMs } = context
   const { jobs: table, hasher } = queue
   const { errorType, messageHash, values, limit } = query
   const errorHash = errorType === undefined ? undefined : hasher.errorType(errorType)
@@ -64,12 +74,12 @@ export function scanJobs(
     const found = { job: summarize(queue, job, unhandled), revision: revisionOf(job, wallMs) }
     if (values === undefined) return jobs.push(found) < limit
     const isNeeded = record !== undefined && (record.errorHash !== 0 || values === 'results')
-    bytes += job.payloadBytes + (isNeeded ? record.bytes : 0)
-    const last = isNeeded ? readValue(record.key, true) : undefined
-    return (
-      jobs.push({ payload: readValue(payloadKey(job), true), last, ...found }) < limit &&
-      bytes < SCAN_BYTES_MAX
-    )
+    const payload = readJobValue(context, payloadKey(job), job.payloadBytes, true)
+    const last = isNeeded ? readJobValue(context, record.key, record.bytes, true) : undefined
+    // Only a search goes on to read a large value.
+    if (!payload.large || values === 'results') bytes += job.payloadBytes
+    if (isNeeded) bytes += record.bytes
+    return jobs.push({ payload, last, ...found }) < limit && bytes < SCAN_BYTES_MAX
   })
   return { kind: 'jobs', jobs, next, newest: table.newestNumber(), wallMs }
 }

@@ -72,7 +72,7 @@ export class JobQueues {
     }
   }
 
-  query(query: JobQuery, context: ServiceContext): JobReply {
+  query(query: Exclude<JobQuery, { kind: 'read-value' }>, context: ServiceContext): JobReply {
     if (query.kind === 'list-queues') return this.#list(query.page, query.only, context)
     const queue = this.#queues.get(query.queue)
     if (queue === undefined) return queueNotFound(query.queue)

@@ -20,7 +20,7 @@ const JOB: Job = {
   enqueuedMs: 2 ** 48 - 2,
   atMs: 2 ** 48 - 3,
   payloadOffset: 2 ** 48 - 4,
-  payloadBytes: 2 ** 24 - 2,
+  payloadBytes: 2 ** 26 + 256,
   group: 2 ** 40 - 1,
   timeoutMs: 2 ** 32 - 1,
   delayMs: 2 ** 40 - 2,

@@ -1,5 +1,15 @@
 import type { JobState } from './job-commands.ts'
-import { read24, read40, read48, rowsOf, write24, write40, write48 } from './row-fields.ts'
+import {
+  read24,
+  read40,
+  read48,
+  readSize,
+  rowsOf,
+  write24,
+  write40,
+  write48,
+  writeSize,
+} from './row-fields.ts'
 
 /**
  * The stages of a job, each with the state that clients see. Rows store the index.
@@ -170,7 +180,7 @@ export function decodeJob(rows: DataView, at: number): Job {
     enqueuedMs: read48(rows, at + AT.enqueuedMs),
     atMs: read48(rows, at + AT.atMs),
     payloadOffset: read48(rows, at + AT.payloadOffset),
-    payloadBytes: read24(rows, at + AT.payloadBytes),
+    payloadBytes: readSize(rows, at + AT.payloadBytes),
     group: read40(rows, at + AT.group),
     timeoutMs: rows.getUint32(at + AT.timeoutMs),
     delayMs: read40(rows, at + AT.delayMs),
@@ -204,7 +214,7 @@ export function encodeJobs(jobs: readonly Job[]): Buffer {
     write48(rows, at + AT.enqueuedMs, job.enqueuedMs)
     write48(rows, at + AT.atMs, job.atMs)
     write48(rows, at + AT.payloadOffset, job.payloadOffset)
-    write24(rows, at + AT.payloadBytes, job.payloadBytes)
+    writeSize(rows, at + AT.payloadBytes, job.payloadBytes)
     write40(rows, at + AT.group, job.group)
     rows.setUint32(at + AT.timeoutMs, job.timeoutMs)
     write40(rows, at + AT.delayMs, job.delayMs)

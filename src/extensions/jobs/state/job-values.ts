@@ -1,3 +1,11 @@
+import { LARGE_VALUE_BYTES } from '../../../model/broker/large-values.ts'
+import type {
+  StoredValue,
+  ValueReader,
+  ValueText,
+  ValueWrite,
+} from '../../../state-machine/service/service-machine.ts'
+
 /*
  * A job keeps its variable-size data on disk, as stored values (ADR 63). Each value has the key
  * `32 * number + slot`. Slot 0 is the payload. The other slots form a ring with two slots per attempt: its
@@ -56,16 +64,38 @@ export interface AttemptRecord extends AttemptError {
   readonly outcome: (typeof ATTEMPT_OUTCOMES)[number]
 }
 
-/** Builds a stored value: one line with a JSON header, which may be empty, and then the body. */
-export function encodeValue(header: JobHeader | AttemptRecord | AttemptProgress | null, body = ''): string {
-  return `${header === null ? '' : JSON.stringify(header)}\n${body}`
+/** Builds the start of a stored value: one line with a JSON header, which may be empty. */
+export function encodeValue(header: JobHeader | AttemptRecord | AttemptProgress | null): string {
+  return `${header === null ? '' : JSON.stringify(header)}\n`
+}
+
+export type ValueContent = Omit<ValueWrite, 'key'>
+
+/** Appends a payload or result to the result of `encodeValue`. */
+export function withBody(header: string, body: ValueText): ValueContent {
+  return typeof body === 'string' ? { text: header + body } : { text: header, tail: body }
 }
 
 /** Splits a stored value. Both parts are empty if the value is missing. */
-export function decodeValue<Header>(text: string | null | undefined): [Partial<Header>, body: string] {
+export function decodeValue<Header>(text: ValueText | null | undefined): [Partial<Header>, body: ValueText] {
   if (!text) return [{}, '']
   const end = text.indexOf('\n')
-  return [end > 0 ? JSON.parse(text.slice(0, end)) : {}, text.slice(end + 1)]
+  return [end > 0 ? JSON.parse(String(text.slice(0, end))) : {}, text.slice(end + 1)]
+}
+
+/** A stored value in a reply. A large one is left out, so that replies stay small. `read-value` returns it. */
+export interface JobValue extends StoredValue {
+  readonly large?: { readonly key: number; readonly bytes: number }
+}
+
+/** Reads a value of a known size for a reply. See `ValueReader.readValue`. */
+export function readJobValue(
+  { readValue }: ValueReader,
+  key: number,
+  bytes = 0,
+  isOptional = false,
+): JobValue {
+  return bytes > LARGE_VALUE_BYTES ? { text: null, large: { key, bytes } } : readValue(key, isOptional)
 }
 
 export function payloadKey({ number }: Pick<JobKeys, 'number'>): number {

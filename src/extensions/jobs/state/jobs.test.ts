@@ -31,7 +31,7 @@ import { stepsOf } from '../../../../test/support/fixtures/scheduler-fixture.ts'
 import { formatTime, leasedJobsText } from '../http/job-json.ts'
 import { JobMachine } from './job-machine.ts'
 import { ROW_BYTES } from './job-row.ts'
-import { decodeValue, encodeValue } from './job-values.ts'
+import { decodeValue } from './job-values.ts'
 import type { QueueEvent } from './queue-store.ts'
 
 beforeEach(() => startQueue())
@@ -720,7 +720,7 @@ describe('a job', () => {
     fixture.pass(10)
     const loaded = {
       ...fakeServiceContext(fixture.wallMs),
-      tryReadValues: () => [encodeValue(null, '1'), ''],
+      tryReadValues: () => ['\n1', ''],
     }
     expect(fixture.jobs.machine.due(readers[0]!, loaded).effects).toHaveLength(1)
   })
@@ -765,7 +765,7 @@ describe('after a log repair', () => {
     fixture.jobs.events.push(...fixture.jobs.machine.checkpoint())
     fixture.restart()
     fixture.pass(MINUTE)
-    expect(take()).toMatchObject([{ attempt: 1, payload: { text: encodeValue(null, '1') } }])
+    expect(take()).toMatchObject([{ attempt: 1, payload: { text: '\n1' } }])
   })
 
   it.each(['complete', 'release'] as const)('a lease whose %s was lost does not return', (action) => {

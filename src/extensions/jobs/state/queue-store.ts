@@ -193,7 +193,7 @@ export class QueueStore implements ValueCapability {
   }
 
   /** Returns whether a queue has the disk space for a job's result. */
-  canStore({ stored }: Queue, outcome: string): boolean {
+  canStore({ stored }: Queue, outcome: string | Buffer): boolean {
     const bytes = Buffer.byteLength(outcome)
     if (bytes <= TINY_OUTCOME_BYTES) return true
     const isLowOnSpace = !this.#memory.disk.fitsLocally(1)

@@ -33,6 +33,20 @@ export function write24(rows: DataView, at: number, value: number): void {
   rows.setUint16(at + 1, value)
 }
 
+/** Sizes from here on are stored in units of 256 bytes, with this bit set. Needs feature level 2. */
+const COARSE_SIZE = 2 ** 23
+
+/** Reads a size in bytes from 24 bits. */
+export function readSize(rows: DataView, at: number): number {
+  const stored = read24(rows, at)
+  return stored < COARSE_SIZE ? stored : (stored - COARSE_SIZE) * 256
+}
+
+/** Writes a size below 2 GiB in 24 bits. From 8 MiB on, it is rounded up. */
+export function writeSize(rows: DataView, at: number, bytes: number): void {
+  write24(rows, at, bytes < COARSE_SIZE ? bytes : COARSE_SIZE + Math.ceil(bytes / 256))
+}
+
 /** Writes the low 40 bits of `value`, without a range check. */
 export function write40(rows: DataView, at: number, value: number): void {
   rows.setUint8(at, value / 2 ** 32)

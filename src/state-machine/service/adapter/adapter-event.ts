@@ -1,4 +1,5 @@
 import { Packr } from 'msgpackr'
+import { packLarge } from '../../../base/message-pack.ts'
 import { type Uuid, uuidFromBytes } from '../../../base/uuid.ts'
 import type { IdempotencyKey } from '../../../endpoint/idempotency-key.ts'
 import type { Fence } from '../../../model/broker/fencing-token.ts'
@@ -151,7 +152,9 @@ export function adapterCodec<Event>(codec: EventCodec<Event>): EventCodec<Adapte
   return {
     encode({ internal, event }) {
       if (internal === null) return codec.encode(event)
-      return { key: null, value: packr.pack(encodeFields(internal)), headers: INTERNAL_HEADERS }
+      const isInPlace = internal.kind === 'values' && internal.memory !== undefined
+      const value = isInPlace ? encodeInPlace(internal) : packLarge(packr, encodeFields(internal))
+      return { key: null, value, headers: INTERNAL_HEADERS }
     },
     decode(key, value, headers) {
       if (headers === undefined || headers[0]?.key !== INTERNAL_HEADERS[0]!.key) {
@@ -166,6 +169,19 @@ export function adapterCodec<Event>(codec: EventCodec<Event>): EventCodec<Adapte
       return internal === null ? null : { internal, event: null }
     },
   }
+}
+
+/** Encodes a large block as `packr` would, but without a copy of its bytes, which are the last field. */
+function encodeInPlace(block: ValueBlock): Buffer {
+  const memory = block.memory!
+  const fields = packr.pack(encodeFields({ ...block, bytes: Buffer.alloc(0) }))
+  // Replaces the two bytes of the empty `bin 8` with the type and length of a `bin 32`.
+  const typeAt = memory.length - block.bytes.length - 5
+  const start = typeAt - (fields.length - 2)
+  fields.copy(memory, start)
+  memory[typeAt] = 0xc6
+  memory.writeUInt32BE(block.bytes.length, typeAt + 1)
+  return memory.subarray(start)
 }
 
 /** Decodes a record of a service's log if it holds stored values. Returns null for any other record. */

@@ -1,3 +1,4 @@
+import type { Environment, Timer } from '../../../base/environment.ts'
 import { SlabCopier } from '../../../base/slab-copier.ts'
 import type { MachineLog } from '../../machine-log.ts'
 import type { ValueBlock } from './value-block.ts'
@@ -6,6 +7,8 @@ const SLAB_BYTES = 32_768
 /** The memory of a block's objects. */
 const BLOCK_OVERHEAD_BYTES = 512
 const VALUE_OVERHEAD_BYTES = 16
+/** How long blocks that exceed the cache stay in it, so that the jobs of a large batch share one read. */
+const OVERSIZED_MS = 1_000
 
 /**
  * The blocks of stored values that were recently written or read, by offset. When the newer half of the cache
@@ -14,12 +17,15 @@ const VALUE_OVERHEAD_BYTES = 16
 export class ValueCache {
   readonly #log: Pick<MachineLog, 'highWatermark'>
   readonly #bytesMax: number
+  readonly #environment: Environment
   readonly #copier = new SlabCopier(SLAB_BYTES)
   #newer = new Map<number, ValueBlock>()
   #older = new Map<number, ValueBlock>()
   #newerBytes = 0
+  #timer: Timer | null = null
 
-  constructor(log: Pick<MachineLog, 'highWatermark'>, bytesMax: number) {
+  constructor(log: Pick<MachineLog, 'highWatermark'>, bytesMax: number, environment: Environment) {
+    this.#environment = environment
     this.#log = log
     this.#bytesMax = bytesMax
   }
@@ -28,20 +34,33 @@ export class ValueCache {
     return this.#newer.get(offset) ?? this.#older.get(offset)
   }
 
-  /** Adds a block. Copies its bytes if they are part of a larger allocation, and retains them otherwise. */
-  add(offset: number, block: ValueBlock): void {
-    const { bytes } = block
-    const isSlice = bytes.length < bytes.buffer.byteLength
-    this.#newer.set(offset, isSlice ? { ...block, bytes: this.#copier.copy(bytes) } : block)
-    this.#newerBytes += BLOCK_OVERHEAD_BYTES + block.keys.length * VALUE_OVERHEAD_BYTES + bytes.length
+  /** Adds blocks by offset. Copies the bytes of a small block if they are part of a larger allocation. */
+  add(blocks: Iterable<readonly [number, ValueBlock]>): void {
+    for (const [offset, block] of blocks) {
+      const { bytes } = block
+      const isSlice = bytes.length < bytes.buffer.byteLength && bytes.length <= this.#bytesMax / 2
+      this.#newer.set(offset, isSlice ? { ...block, bytes: this.#copier.copy(bytes) } : block)
+      this.#newerBytes += BLOCK_OVERHEAD_BYTES + block.keys.length * VALUE_OVERHEAD_BYTES + bytes.length
+    }
     if (this.#newerBytes > this.#bytesMax / 2) this.#dropOlder()
   }
 
   #dropOlder(): void {
     const { highWatermark } = this.#log
-    for (const [offset, block] of this.#older) if (offset >= highWatermark) this.#newer.set(offset, block)
+    for (const [offset, block] of this.#older)
+      if (offset >= highWatermark) {
+        this.#newer.set(offset, block)
+        this.#newerBytes += block.bytes.length
+      }
+    this.#timer?.cancel()
+    const isOversized = this.#newerBytes > this.#bytesMax
+    this.#timer = isOversized ? this.#environment.setTimer(OVERSIZED_MS, () => this.#dropOlder()) : null
     this.#older = this.#newer
     this.#newer = new Map()
     this.#newerBytes = 0
+  }
+
+  close(): void {
+    this.#timer?.cancel()
   }
 }

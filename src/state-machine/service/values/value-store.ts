@@ -8,7 +8,7 @@ import { decodeRecords } from '../../../protocol/records.ts'
 import type { MachineLog } from '../../machine-log.ts'
 import type { Rejected } from '../../pending-requests.ts'
 import { decodeValueBlock } from '../adapter/adapter-event.ts'
-import type { StoredValue, ValueReader, ValueWrite } from '../service-machine.ts'
+import type { StoredValue, ValueReader, ValueText, ValueWrite } from '../service-machine.ts'
 import { textOf, type ValueBlock } from './value-block.ts'
 import { ValueCache } from './value-cache.ts'
 
@@ -33,7 +33,7 @@ interface CacheMiss {
   readonly key: number
   readonly offset: number
   readonly isOptional?: boolean
-  readonly value: { text: string | null; isUnreadable?: true }
+  readonly value: { text: ValueText | null; isUnreadable?: true }
 }
 
 interface LocatedValue extends ValueWrite {
@@ -81,14 +81,14 @@ export class ValueStore implements ValueReader {
 
   constructor(options: ValueStoreOptions) {
     this.#options = options
-    this.#cache = new ValueCache(options.log, options.cacheBytes)
+    this.#cache = new ValueCache(options.log, options.cacheBytes, options.environment)
   }
 
   /** Registers a block that was replayed or is about to be appended. Only the latter is cached. */
   add(block: ValueBlock, offset: number): void {
     this.#hasValues = true
     this.#addedBytes += block.bytes.length + block.keys.length * VALUE_EVENT_BYTES
-    if (offset >= this.#options.log.endOffset) this.#cache.add(offset, block)
+    if (offset >= this.#options.log.endOffset) this.#cache.add([[offset, block]])
   }
 
   /** Starts a command or query, whose replies do not wait for the values of earlier ones. */
@@ -132,6 +132,7 @@ export class ValueStore implements ValueReader {
 
   close(): void {
     this.#isClosed = true
+    this.#cache.close()
   }
 
   #lookUp(key: number, misses: CacheMiss[], isOptional = false): StoredValue {
@@ -173,7 +174,7 @@ export class ValueStore implements ValueReader {
     if (offset < this.#options.log.startOffset) return this.#isClosed ? 'unreadable' : 'lost'
     const read = await this.#readBlocks(offset, READ_AHEAD_BYTES)
     if (read === null) return 'unreadable'
-    for (const [blockOffset, block] of read.blocks) this.#cache.add(blockOffset, block)
+    this.#cache.add(read.blocks)
     return read.blocks.get(offset) ?? 'lost'
   }
 

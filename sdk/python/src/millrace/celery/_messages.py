@@ -1,6 +1,5 @@
 """Conversions between Kombu's messages and jobs."""
 
-import base64
 import json
 import sys
 import time
@@ -9,12 +8,10 @@ from datetime import datetime, timezone
 from typing import Any
 
 from celery.utils.time import maybe_iso8601, maybe_make_aware
-from kombu import compression
 from kombu.utils import json as kombu_json
 
-from .._codec import PAYLOAD_BYTES_MAX, JsonObject, encode, present
+from .._codec import JsonObject, encode, present
 from .._writes import integer
-from ..errors import PayloadTooLargeError
 
 # The most that the broker allows. A task that only waited in a killed worker must not fail for that.
 _RETRY = {"stalls": 100}
@@ -25,13 +22,6 @@ _CLOCK_SKEW_SECONDS_MAX = 5
 def job_of(message: JsonObject, priority: int) -> JsonObject:
     """Returns the job that carries a message."""
     headers, text = message["headers"], kombu_json.dumps(message, ensure_ascii=False, separators=(",", ":"))
-    if (size := len(text.encode(errors="backslashreplace"))) > PAYLOAD_BYTES_MAX:
-        if not headers.get("compression"):
-            return job_of(_compressed(message), priority)
-        raise PayloadTooLargeError(
-            f"the compressed message of task {headers.get('task')} has {size} bytes, but the limit is "
-            f"{PAYLOAD_BYTES_MAX}: pass a reference to the data"
-        )
     # Kombu's encoder marks values such as datetimes, which only its own decoder must restore.
     job = present(name=headers.get("task"), payload=json.loads(text), priority=priority, retry=_RETRY)
     if "task" in headers and headers.get("eta"):
@@ -59,19 +49,6 @@ def has_eta(payload: Any) -> bool:
 def _eta_of(headers: JsonObject) -> float:
     """Reads an ETA as a worker does, for which a time without a zone is in UTC."""
     return float(maybe_make_aware(maybe_iso8601(headers["eta"])).timestamp())
-
-
-def _compressed(message: JsonObject) -> JsonObject:
-    """A chain carries the signatures of all its later tasks, so it can be large even with small arguments."""
-    properties = message["properties"]
-    body = base64.b64decode(message["body"]) if properties["body_encoding"] else message["body"].encode()
-    body, method = compression.compress(body, "zlib")
-    return {
-        **message,
-        "body": base64.b64encode(body).decode(),
-        "headers": {**message["headers"], "compression": method},
-        "properties": {**properties, "body_encoding": "base64"},
-    }
 
 
 def message_of(job: JsonObject, queue: str) -> JsonObject:

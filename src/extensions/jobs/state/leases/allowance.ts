@@ -1,6 +1,6 @@
 import type { WorkerLanes } from './worker-lanes.ts'
 
-/** The maximum size of the payloads that one request leases. Any single payload is smaller. */
+/** The maximum size of the payloads that one request leases, unless it leases only one. */
 export const TAKE_BYTES_MAX = 1024 * 1024
 
 /** How much more work one request may lease. */
@@ -22,7 +22,7 @@ export class Allowance {
 
   /** Deducts one payload, or returns false if it does not fit. */
   take(bytes: number): boolean {
-    this.isFull = this.count === 0 || bytes > this.#bytes
+    this.isFull = this.count === 0 || (bytes > this.#bytes && this.#bytes < TAKE_BYTES_MAX)
     if (this.isFull) return false
     this.count--
     this.#bytes -= bytes

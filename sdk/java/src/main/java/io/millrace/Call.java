@@ -66,7 +66,9 @@ final class Call {
   }
 
   Call body(Object value) {
-    body = Codec.writeBody(value);
+    body = path.startsWith("/v1/queues/") ? Codec.writeJobsBody(value) : Codec.writeBody(value);
+    // A large body takes time to send, and can wait for the broker's memory.
+    attemptTimeout = attemptTimeout.plusSeconds(body.length() / Codec.BODY_BYTES_MAX);
     return this;
   }
 

@@ -24,7 +24,10 @@ import java.util.regex.Pattern;
 
 /** Converts to and from JSON. The application's mapper handles only payloads and results. */
 record Codec(ObjectMapper payloadMapper) {
-  static final int PAYLOAD_BYTES_MAX = 256 * 1024;
+  /** No broker accepts a larger payload or result. Each enforces its own, lower limit. */
+  static final int PAYLOAD_BYTES_MAX = 64 * 1024 * 1024;
+
+  static final int EVENT_PAYLOAD_BYTES_MAX = 256 * 1024;
   static final int BODY_BYTES_MAX = 1024 * 1024;
 
   /** Skips any payload that the broker accepts, so that one payload cannot fail a whole batch. */
@@ -34,6 +37,7 @@ record Codec(ObjectMapper payloadMapper) {
           .streamReadConstraints(
               StreamReadConstraints.builder()
                   .maxNumberLength(PAYLOAD_BYTES_MAX)
+                  .maxStringLength(PAYLOAD_BYTES_MAX)
                   .maxNameLength(PAYLOAD_BYTES_MAX)
                   .build())
           .build();
@@ -67,12 +71,20 @@ record Codec(ObjectMapper payloadMapper) {
     return new Json(write(payloadMapper, role, value, PAYLOAD_BYTES_MAX), payloadMapper);
   }
 
+  String writeEventPayload(Object value) {
+    return write(payloadMapper, "payload", value, EVENT_PAYLOAD_BYTES_MAX);
+  }
+
   String writeRecordValue(Object value) {
     return write(payloadMapper, "value", value, BODY_BYTES_MAX);
   }
 
   static String writeBody(Object body) {
     return write(API, "request", body, BODY_BYTES_MAX);
+  }
+
+  static String writeJobsBody(Object body) {
+    return write(API, "request", body, BODY_BYTES_MAX + PAYLOAD_BYTES_MAX);
   }
 
   /** Returns whether text starts with a complete JSON value. */

@@ -42,7 +42,7 @@ public final class Jobs {
    * Stores a job durably. A retried call adds the job once.
    *
    * @param job a payload that Jackson can serialize, or a {@link NewJob} with a payload and options
-   * @throws PayloadTooLargeException if the payload exceeds 256 KiB as JSON
+   * @throws PayloadTooLargeException if the payload exceeds the broker's limit, 16 MiB by default
    */
   public EnqueuedJob enqueue(String queue, Object job) {
     return enqueue(queue, job, null);
@@ -66,7 +66,7 @@ public final class Jobs {
    * Stores up to 1,000 jobs atomically, and returns them in the same order.
    *
    * @param jobs payloads, or {@link NewJob} values
-   * @throws PayloadTooLargeException if a payload exceeds 256 KiB, or the batch 1 MiB
+   * @throws PayloadTooLargeException if the payloads together exceed the broker's limit
    */
   public List<EnqueuedJob> enqueueMany(String queue, List<?> jobs) {
     return enqueueMany(queue, jobs, null);

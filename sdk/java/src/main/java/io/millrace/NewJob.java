@@ -12,7 +12,7 @@ public final class NewJob extends Fields<NewJob> {
     super(values, NewJob::new);
   }
 
-  /** Creates a job from a value that Jackson can serialize, of up to 256 KiB as JSON. */
+  /** Creates a job from a value that Jackson can serialize, of up to 16 MiB by default. */
   public static NewJob of(Object payload) {
     return new NewJob(Collections.singletonMap("payload", payload));
   }

@@ -1,6 +1,6 @@
 package io.millrace;
 
-/** A payload or result exceeds 256 KiB as JSON, or a whole request exceeds 1 MiB. */
+/** A job's payload exceeds the broker's limit (16 MiB by default), or a request is too large. */
 public class PayloadTooLargeException extends InvalidRequestException {
   private static final long serialVersionUID = 1;
 

@@ -23,7 +23,7 @@ public final class Webhooks {
 
   /** Stores an event once, for delivery to its tenant's endpoints. Returns when it is durable. */
   public WebhookEvent.Receipt send(WebhookEvent event) {
-    String value = transport.codec.writeValue("payload", event.payload()).toString();
+    String value = transport.codec.writeEventPayload(event.payload());
     String id = idOf(event);
     String key = event.idempotencyKey() == null ? event.id() : event.idempotencyKey();
     return TraceSpan.traced(

@@ -217,6 +217,8 @@ public final class Worker extends BackgroundTask {
     held.remove(attempt);
     if (status.equals("lease-lost")) {
       Millrace.LOG.log(Level.WARNING, "lost the lease on job {0}", attempt.job.id());
+    } else if (status.equals("result-dropped")) {
+      Millrace.LOG.log(Level.WARNING, "the result of job {0} was dropped", attempt.job.id());
     }
   }
 

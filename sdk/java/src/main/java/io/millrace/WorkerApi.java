@@ -96,7 +96,7 @@ record WorkerApi(
       fields.put("progress", progress.percent());
       fields.put("log", progress.log());
       fields.values().removeIf(Objects::isNull);
-      return new Report(Codec.writeBody(fields));
+      return new Report(Codec.writeJobsBody(fields));
     }
 
     int bytes() {

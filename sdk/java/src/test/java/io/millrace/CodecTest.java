@@ -109,11 +109,10 @@ class CodecTest {
 
   @Test
   void limitsAPayloadByItsBytes() {
-    String largest = "é".repeat(Codec.PAYLOAD_BYTES_MAX / 2 - 1);
-    assertEquals(largest, Codec.DEFAULT.writeValue("payload", largest).as(String.class));
+    String largest = "é".repeat(Codec.EVENT_PAYLOAD_BYTES_MAX / 2 - 1);
+    assertEquals("\"" + largest + "\"", Codec.DEFAULT.writeEventPayload(largest));
     for (Object payload : List.of(largest + "x", Collections.nCopies(400, largest))) {
-      assertThrows(
-          PayloadTooLargeException.class, () -> Codec.DEFAULT.writeValue("payload", payload));
+      assertThrows(PayloadTooLargeException.class, () -> Codec.DEFAULT.writeEventPayload(payload));
     }
   }
 }

@@ -1,0 +1,50 @@
+import type { ByteBudget } from '../../base/byte-budget.ts'
+import { MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
+import type { HttpExchange } from './http-connection.ts'
+
+/** The size of a request body without its large values. A larger body needs `reserveLargeBody`. */
+export const SMALL_BODY_BYTES_MAX = 1024 * 1024
+/** A request must arrive within 20 s by default, and its wait counts toward that. */
+const WAIT_MS_MAX = 10_000
+/** A client that stops reading its response must not keep the memory from the user's other clients. */
+const HOLD_MS_MAX = 60_000
+
+/**
+ * Waits for the memory of a large request or response, and holds it until the response has been sent. Resolves to
+ * false if the wait is too long or the client disconnects.
+ *
+ * Large bodies have their own budgets, so they leave the request memory to small requests such as lease renewals.
+ * An exchange reserves only once, because two that each waited for more would block each other.
+ */
+export function reserveLargeBody(exchange: HttpExchange, bytes: number): Promise<boolean> {
+  exchange.largeReservation ??= reserve(exchange, bytes)
+  return exchange.largeReservation
+}
+
+async function reserve({ connection: { slot }, response }: HttpExchange, bytes: number): Promise<boolean> {
+  const { account, endpoint } = slot
+  const { environment } = endpoint.admission
+  // A user can always transfer two bodies at a time, whatever their size.
+  const share = Math.min(bytes, Math.floor(account.largeBodies.capacityBytes / 2))
+  const acquire = (budget: ByteBudget) =>
+    new Promise<boolean>((resolve) => {
+      if (response.destroyed) return resolve(false)
+      const onGranted = () => {
+        timer.cancel()
+        timer = environment.setTimer(HOLD_MS_MAX, () => response.destroy())
+        resolve(true)
+      }
+      const end = () => {
+        timer.cancel()
+        response.off('close', end)
+        if (!budget.cancel(onGranted)) budget.release(share)
+        resolve(false)
+      }
+      let timer = environment.setTimer(WAIT_MS_MAX, end)
+      response.on('close', end)
+      if (budget.acquire(share, onGranted)) onGranted()
+    })
+  const isReserved = (await acquire(account.largeBodies)) && (await acquire(endpoint.largeBodies))
+  if (!isReserved && !response.destroyed) slot.recordRejection(MEMORY_LIMIT_NAME)
+  return isReserved
+}
