@@ -504,6 +504,22 @@ it.each([
   expect(memory[pool].of('bob').usedBytes).toBeLessThanOrEqual(50_000)
 })
 
+it.each([
+  [{}, 'enqueued'],
+  [{ retention_jobs: 10_000 }, 'job-rejected'],
+])('removes old completed jobs to accept new ones only under the default retention: %j', (settings, kind) => {
+  startQueue(limitedMemory(1_000_000))
+  put(settings)
+  const kinds = Array.from({ length: 30 }, () => {
+    const reply = fixture.execute(enqueueCommand({ payload: '1'.repeat(50_000) }))
+    report('complete', take())
+    fixture.pass(MINUTE)
+    return reply.kind
+  })
+  expect(new Set(kinds)).toEqual(new Set(['enqueued', kind]))
+  expect(counts().completed).toBeGreaterThan(10)
+})
+
 describe('a job', () => {
   it('can be cancelled while unfinished, and retried afterwards', () => {
     const ids = enqueue({}, {}, { delayMs: MINUTE })

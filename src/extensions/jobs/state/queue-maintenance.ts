@@ -35,6 +35,8 @@ const OUTCOME_GRACE_MS = 10_000
 const EXPIRED_SHARE_MAX = 0.1
 /** Expired jobs must leave space for this much of new jobs, which is more than a few requests can add. */
 const HEADROOM_BYTES = 4 * 1024 * 1024
+/** The default retention gives way at this part of a queue's disk space, which is below the health warning. */
+const HISTORY_USAGE_MAX = 0.7
 
 /** The leader's timers for one queue. */
 interface QueueTimers {
@@ -115,12 +117,15 @@ export class QueueMaintenance {
       resolveDependencies(changes)
       yield changes.toDecision()
     }
-    const { changed, waitMs } = planSweep(queue, needsSpace(this.#queues, queue), context)
+    const { changed, waitMs } = planSweep(this.#queues, queue, context)
     if (changed.length > 0) yield { events: jobEvents(queue, changed) }
     const expired = rates.group_rate_limit?.expire(context.wallMs)
     if (expired?.change)
       yield { events: [{ kind: 'rate-usage', queue: name, scope: 'group_rate_limit', ...expired.change }] }
-    const hasWork = jobs.dependencies.hasWork || needsSpace(this.#queues, queue)
+    const hasWork =
+      jobs.dependencies.hasWork ||
+      needsSpace(this.#queues, queue) ||
+      earlyExpiryCount(this.#queues, queue, 'completed') > 0
     let delayMs = hasWork ? 0 : Math.min(waitMs, expired?.waitMs ?? waitMs)
     if (jobs.count('dead-lettering') > 0) {
       timers.deadLetterTimerId ??= this.#wallTimers.add(0, name)
@@ -180,10 +185,13 @@ export class QueueMaintenance {
 
 /** Returns the next jobs whose delay or retention has ended, and the time until there are more. */
 function planSweep(
-  { jobs, stored: { settings } }: Queue,
-  mustEvict: boolean,
+  store: QueueStore,
+  queue: Queue,
   context: ServiceContext,
 ): { changed: Job[]; waitMs: number } {
+  const { jobs } = queue
+  const { settings } = queue.stored
+  const mustEvict = needsSpace(store, queue)
   const { wallMs } = context
   // Unlike the wall clock, this time does not jump forward if one broker's clock is wrong.
   const expiryMs = context.expiryMs?.() ?? wallMs
@@ -213,6 +221,7 @@ function planSweep(
     let surplus = jobs.count(stage) - countMax
     // After the clock has stepped back, older jobs sort last. They must not displace the newest results.
     if (surplus > 0) surplus -= Math.min(countMax, jobs.countEndedAfter(stage, wallMs))
+    surplus = Math.max(surplus, earlyExpiryCount(store, queue, stage))
     for (const job of overdue(stage, ({ atMs }) => (surplus-- > 0 ? 0 : atMs + retentionMs - expiryMs))) {
       if (jobs.dependencies.hasDependents(job.number)) changed.push({ ...job, stage: pinned })
       else if (graceMsOf(job) <= 0) changed.push(remove(job))
@@ -226,6 +235,20 @@ function planSweep(
   for (const job of overdue('tombstone', (tombstone) => windowEndMs(tombstone, settings) - wallMs))
     changed.push({ ...job, stage: 'removed' })
   return { changed, waitMs: changed.length === STEP_JOBS_MAX ? 0 : waitMs }
+}
+
+/**
+ * Returns how many completed jobs must expire early, because they are the majority of a queue that would soon reject
+ * new jobs. A retention that the user has set always applies. So does the default while the disk has no space at all,
+ * because removing jobs would not help.
+ */
+function earlyExpiryCount(store: QueueStore, { jobs, stored }: Queue, stage: Job['stage']): number {
+  const count = jobs.count(stage)
+  const isDefault = (stored.settings.retention_jobs ?? stored.settings.retention_ms) === undefined
+  if (stage !== 'completed' || !isDefault || count <= jobs.size / 2) return 0
+  const { usedBytes, freeBytes } = store.diskOf(stored)
+  const spaceBytes = usedBytes + freeBytes
+  return spaceBytes > 0 && usedBytes > spaceBytes * HISTORY_USAGE_MAX ? Math.ceil(count / 100) : 0
 }
 
 /** Returns whether a queue's oldest expired jobs must make way for new jobs, of this queue or of another. */
