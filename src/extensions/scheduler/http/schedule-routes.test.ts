@@ -1,7 +1,8 @@
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { RunPage } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { Scrape } from '../../../../test/support/clients/metrics-scrape.ts'
 import { WebhookFixture } from '../../../../test/support/fixtures/webhook-fixture.ts'
+import { SchedulerMachine } from '../state/scheduler-machine.ts'
 
 let fixture: WebhookFixture
 beforeAll(async () => {
@@ -148,4 +149,21 @@ it('exports the number of schedules and run outcomes as metrics', async () => {
   expect(scrape.value('millrace_schedule_runs_total', {})).toBeGreaterThan(0)
   expect(scrape.value('millrace_schedule_missed_total', {})).toBe(0)
   expect(scrape.value('millrace_schedule_lateness_seconds_total', {})).toBe(0)
+})
+
+it('finds the failing schedules among many with few queries', async () => {
+  for (const queue of ['kept', 'gone']) await fixture.request('PUT', `/v1/queues/${queue}`, {})
+  const schedules = Array.from({ length: 450 }, (_, index) => ({
+    id: `many-${100 + index}`,
+    pattern: '@manually',
+    target: { queue: index % 200 === 1 ? 'gone' : 'kept' },
+  }))
+  for (const start of [0, 150, 300])
+    expect((await request('POST', '', { schedules: schedules.slice(start, start + 150) })).status).toBe(200)
+  expect((await fixture.request('DELETE', '/v1/queues/gone')).status).toBe(200)
+  const query = vi.spyOn(SchedulerMachine.prototype, 'query')
+  onTestFinished(() => query.mockRestore())
+  const { body } = await request('GET', '?only=failing&prefix=many&limit=4')
+  expect(body['schedules']).toMatchObject([{ id: 'many-101' }, { id: 'many-301' }, { id: 'many-501' }])
+  expect(query.mock.calls.filter(([{ kind }]) => kind === 'list')).toHaveLength(2)
 })

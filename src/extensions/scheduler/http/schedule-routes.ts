@@ -29,6 +29,7 @@ import { runJson } from '../run-json.ts'
 import { isFailing, type ScheduleState } from '../state/commands.ts'
 import { formatRunTime, runIdOf } from '../state/runs/run-record.ts'
 import { isInFiredRange } from '../state/schedules/fired-ranges.ts'
+import { targetLabel } from '../state/schedules/target-status.ts'
 import { schedulerProblem } from './problems.ts'
 import { SCHEDULER_ROUTE_DOCS } from './route-docs.ts'
 import {
@@ -52,6 +53,9 @@ import type { SchedulerFacade } from './scheduler-facade.ts'
  */
 const RUN_LIMIT_SUM_MAX = 10_000
 const CRON_PREVIEW_COUNT = 5
+/** The search for failing schedules reads at least this many at once, because most turn out to be healthy. */
+const CANDIDATES_MIN = 200
+const FOUND_TARGETS_MAX = 1_000
 
 // Even reading requires a permission, because schedules contain record payloads, which may be confidential.
 export const scheduleAccess = resourceAccess('schedule', 'id', { parameters: SCHEDULE_ID_PARAMETER })
@@ -89,10 +93,13 @@ const listSchedules = defineListRoute('/v1/schedules', {
   async read(schedules: SchedulerFacade, page, request, only) {
     const queue = request.query['queue'] as string | undefined
     const items: ScheduleState[] = []
+    const limit = only === 'failing' ? Math.max(page.limit, CANDIDATES_MIN) : page.limit
+    let foundTargets: readonly string[] = []
     for (let { after } = page; ; ) {
       const query = {
         kind: 'list',
-        page: { ...page, after },
+        page: { ...page, after, limit },
+        foundTargets,
         targetQueue: queue,
         ...(only && { only }),
       } as const
@@ -102,11 +109,14 @@ const listSchedules = defineListRoute('/v1/schedules', {
       const checked = await schedules.withTargetStatus(matches, request)
       items.push(...(only === 'failing' ? checked.filter(isFailing) : checked))
       if (!hasMore) return trimPage(items, page.limit, ({ schedule }) => schedule.id)
-      const isCutShort = scannedTo === undefined && states.length < page.limit
+      const isCutShort = scannedTo === undefined && states.length < limit
       if (items.length >= page.limit || (isCutShort && items.length > 0)) {
         const kept = items.slice(0, page.limit)
         return { items: kept, next: kept.at(-1)!.schedule.id }
       }
+      const usable = checked.filter(({ blockedReason }) => blockedReason === null)
+      const labels = usable.map(({ schedule }) => targetLabel(schedule.definition.target))
+      foundTargets = [...new Set([...labels, ...foundTargets])].slice(0, FOUND_TARGETS_MAX)
       after = scannedTo ?? states.at(-1)!.schedule.id
       await new TimeSlice(schedules.port.environment!).next()
     }

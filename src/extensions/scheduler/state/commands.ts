@@ -59,6 +59,8 @@ export type ScheduleQuery =
       readonly page: PageRequest
       readonly only?: 'failing' | 'linked'
       readonly targetQueue?: string | undefined
+      /** The `targetLabel` of queues and webhooks that the sender has found. */
+      readonly foundTargets?: readonly string[]
     }
   /** Returns those of these topics that do not exist. Only the leader itself sends it. */
   | { readonly kind: 'missing-topics'; readonly names: readonly string[] }

@@ -1,5 +1,6 @@
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
 import type { NamedTimers } from '../../../state-machine/timers/named-timers.ts'
+import type { NamedSchedule } from '../definition.ts'
 import type { SchedulerEvent } from './commands.ts'
 import { DependencyChecker } from './dag/dependency-checker.ts'
 import { RunHistory } from './runs/run-history.ts'
@@ -8,6 +9,10 @@ import { RunStore } from './runs/run-store.ts'
 import { ParsedScheduleCache } from './schedules/parsed-schedule-cache.ts'
 import { ScheduleStore } from './schedules/schedule-store.ts'
 import { TargetStatus } from './schedules/target-status.ts'
+
+/** The most schedules that drop their history for one event, and for one request. Each takes a few microseconds. */
+const DROPS_PER_EVENT_MAX = 30
+const DROPS_PER_REQUEST_MAX = 5_000
 
 /** The replicated state of schedules and their runs, with the timers and caches that derive from it. */
 export class SchedulerStores {
@@ -33,8 +38,27 @@ export class SchedulerStores {
     else if (event.kind === 'run-updated' || event.kind === 'runs') this.runs.apply(event)
     else this.schedules.apply(event)
     if (event.kind === 'schedule-deleted') this.runs.deleteRunsOf(event.id)
-    if (event.kind === 'run-updated' || event.kind === 'runs')
-      this.schedules.chargeRuns(event.schedule, this.runs.bytesOf(event.schedule))
+    if (event.kind === 'schedule-saved') this.#chargeRuns(event.schedule.id)
+    if ((event.kind === 'run-updated' || event.kind === 'runs') && this.#chargeRuns(event.schedule))
+      this.makeRoom(this.schedules.get(event.schedule)!, 0, DROPS_PER_EVENT_MAX)
+  }
+
+  /**
+   * Drops the history of the schedules of one owner until `bytes` fit. That needs no event, because no decision
+   * relies on history, and the topic `__runs` has all of it.
+   */
+  makeRoom(owned: NamedSchedule, bytes: number, dropsMax = DROPS_PER_REQUEST_MAX): void {
+    for (let count = 0; count < dropsMax; count++) {
+      const id = this.schedules.runMemory.takeVictim(owned, bytes)
+      if (id === undefined) return
+      this.runs.dropHistory(id)
+      this.#chargeRuns(id)
+    }
+  }
+
+  #chargeRuns(id: string): boolean {
+    const schedule = this.schedules.get(id)
+    return schedule !== undefined && this.schedules.runMemory.charge(schedule, this.runs.bytesOf(id))
   }
 
   *checkpoint(): Generator<SchedulerEvent, void, undefined> {

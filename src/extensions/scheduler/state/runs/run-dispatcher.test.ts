@@ -433,3 +433,59 @@ it('starts runs although another queue of the same owner has no workers', () => 
   for (const id of ['a', 'b']) fixture.execute({ kind: 'delete', id })
   expect(memory.state.usedBytes).toBe(0)
 })
+
+describe('a scheduler whose memory is full', () => {
+  const BYTES = 100_000
+  const accepts = (id: string, definition: Partial<ScheduleDefinition> = {}) =>
+    fixture.put(id, { target: { queue: 'w', retry: { attempts: 1 } }, ...definition }).kind === 'put'
+
+  function fill(definition: Partial<ScheduleDefinition> = {}): number {
+    let count = 0
+    while (accepts(`s${count}`, definition)) count++
+    return count
+  }
+
+  /** Fails the jobs of the next minute with long errors, and returns their number. */
+  function failJobs(): number {
+    fixture.pass(MINUTE)
+    let count = 0
+    for (let job = fixture.take('w'); job !== undefined; job = fixture.take('w'), count++)
+      fixture.report('w', 'fail', job, 'x'.repeat(5_000))
+    return count
+  }
+
+  it('keeps firing every schedule within its budget, and keeps the last run of each', () => {
+    const memory = limitedMemory(BYTES)
+    fixture = new SchedulerFixture(NOON, { scheduler: memory })
+    const count = fill()
+    for (let minute = 0; minute < 5; minute++) expect(failJobs()).toBe(count)
+    expect(memory.state.usedBytes).toBeLessThanOrEqual(BYTES)
+    expect(runsOf('s0').at(-1)).toBe('5 failed')
+  })
+
+  it('drops history for new schedules', () => {
+    fixture = new SchedulerFixture(NOON, { scheduler: limitedMemory(BYTES) })
+    const count = fill()
+    fixture = new SchedulerFixture(NOON, { scheduler: limitedMemory(BYTES) })
+    accepts('s0')
+    for (let minute = 0; minute < 10; minute++) failJobs()
+    expect(runsOf('s0')).toHaveLength(10)
+    expect(fill()).toBe(count)
+    expect(runsOf('s0')).toEqual(['10 failed'])
+  })
+
+  it('fires schedules that were stored under a larger budget', () => {
+    for (const id of ['a', 'b', 'c']) accepts(id)
+    failJobs()
+    fixture.scheduler.load(limitedMemory(1_000))
+    expect([failJobs(), failJobs()]).toEqual([3, 3])
+  })
+
+  it('has reserved the second run that an overlap policy needs', () => {
+    fixture = new SchedulerFixture(NOON, { scheduler: limitedMemory(BYTES) })
+    fill({ overlap: 'buffer_one' })
+    fixture.scheduler.load(limitedMemory(1_000))
+    fixture.pass(2 * MINUTE)
+    expect(runsOf('s0')).toEqual(['1 available', '2 buffered'])
+  })
+})

@@ -13,11 +13,12 @@ import {
   runMessageEffects,
 } from '../../../jobs/run-messages.ts'
 import type { JobState, NewJob } from '../../../jobs/state/job-commands.ts'
-import { BLOCKED_RETRY_MS, SHORT_ERROR_LENGTH, truncateError } from '../../../jobs/state/leases/attempts.ts'
+import { BLOCKED_RETRY_MS } from '../../../jobs/state/leases/attempts.ts'
 import type { SchedulerDecision } from '../commands.ts'
 import type { SchedulerStores } from '../scheduler-stores.ts'
 import type { ScheduleStore, StoredSchedule } from '../schedules/schedule-store.ts'
 import { applyOverlapPolicy, nextBufferedRun } from './overlap-policy.ts'
+import { reservedRunCount } from './run-memory.ts'
 import { OUTPUT_FULL_REASON, runEffect, scheduleDenialReason } from './run-output.ts'
 import { runRecord } from './run-record.ts'
 import {
@@ -86,8 +87,11 @@ export class RunDispatcher {
   ): SchedulerDecision | null {
     const work = { ...INITIAL_WORK_STATE, queue: stored.definition.target.queue! }
     const newRun: QueueRun = { ...run, state: 'available', work }
-    const changed = applyOverlapPolicy(this.#runs.runsOf(stored.id), newRun, overlap, run.firedMs)
-    if (changed === null || !this.#schedules.canGrow(stored, runBytes(newRun))) return null
+    const runs = this.#runs.runsOf(stored.id)
+    const changed = applyOverlapPolicy(runs, newRun, overlap, run.firedMs)
+    if (changed === null) return null
+    const isReserved = runs.filter(isActiveRun).length < reservedRunCount(stored.definition)
+    if (!isReserved && !this.#schedules.runMemory.canGrow(stored, runBytes(newRun))) return null
     const others = changed.filter((candidate) => candidate !== newRun)
     const stops = requestEffects(stored, others.filter(isSent), context)
     const { events, effects = [] } = changed.includes(newRun) ? this.#activate(newRun, context) : NO_CHANGE
@@ -143,7 +147,7 @@ export class RunDispatcher {
     const hasEnded = work.endedMs !== null
     if (hasEnded && state === before.state) return NO_CHANGE
     const lastError = hasEnded || before.state === 'blocked' ? null : work.error
-    const error = status.error === undefined ? lastError : this.#truncateIfOutOfMemory(before, status.error)
+    const error = status.error ?? lastError
     const waitingMs = Math.min(WAITING_CHECK_MS_MAX, Math.round((context.wallMs - before.firedMs) / 2))
     const checkMs = state === 'running' ? CHECK_INTERVAL_MS : Math.max(WAITING_CHECK_MS_MIN, waitingMs)
     const run = withState(before, state, {
@@ -219,11 +223,6 @@ export class RunDispatcher {
       events.push(runUpdatedEvent({ ...run, work }))
     }
     return events
-  }
-
-  #truncateIfOutOfMemory({ id }: QueueRun, error: string): string {
-    const fits = this.#schedules.canGrow(this.#scheduleOf(id), 2 * error.length)
-    return fits ? error : truncateError(error, SHORT_ERROR_LENGTH)
   }
 
   #scheduleOf(runId: string): StoredSchedule {

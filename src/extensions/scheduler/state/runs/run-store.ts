@@ -2,6 +2,7 @@ import { sumBy } from '../../../../base/collections.ts'
 import { StateMap } from '../../../../state-machine/state-map.ts'
 import type { NamedTimers } from '../../../../state-machine/timers/named-timers.ts'
 import type { RunStop } from '../../../jobs/run-messages.ts'
+import { SHORT_ERROR_LENGTH, truncateError } from '../../../jobs/state/leases/attempts.ts'
 
 /**
  * The states of a schedule run. A run that only writes a record is `completed` immediately. A run for a
@@ -199,6 +200,19 @@ export class RunStore {
     this.#runs.set(schedule, { ...list, runs: retained, byteLength })
   }
 
+  /** Evicts a schedule's finished runs except the newest, and shortens the errors of workers. */
+  dropHistory(schedule: string): void {
+    const runs = this.runsOf(schedule)
+    const newest = runs.findLast((run) => !isActiveRun(run))
+    const retained: Run[] = []
+    for (const run of runs) {
+      const after = run === newest || isPinned(run) ? withShortError(run) : null
+      if (after !== run) this.#updateIndexes(run, after)
+      if (after !== null) retained.push(after)
+    }
+    this.#runs.set(schedule, createRunList(retained))
+  }
+
   /** Removes the runs of a deleted schedule. */
   deleteRunsOf(schedule: string): void {
     for (const run of this.runsOf(schedule)) this.#updateIndexes(run, null)
@@ -241,6 +255,12 @@ export function runBytes({ id, work }: Run): number {
   if (work === undefined) return 0
   const textLength = id.length + work.owner.length + (work.error?.length ?? 0) + (work.obstacle?.length ?? 0)
   return (work.endedMs === null ? 1_200 : work.key === null ? 700 : 850) + 2 * textLength
+}
+
+function withShortError(run: Run): Run {
+  const { state, work } = run
+  if (state === 'blocked' || !work?.error || work.error.length <= SHORT_ERROR_LENGTH) return run
+  return { ...run, work: { ...work, error: truncateError(work.error, SHORT_ERROR_LENGTH) } }
 }
 
 /** Returns why a run cannot enqueue its job, or why no worker can run that job. Undefined if neither is the case. */

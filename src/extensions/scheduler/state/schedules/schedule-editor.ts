@@ -123,7 +123,9 @@ export class ScheduleEditor {
     }
     const error = validateDependencyGraph(schedules, (id) => this.#stores.schedules.get(id))
     if (error !== null) return reject(requestId, 'dependency-conflict', error)
-    const detail = this.#stores.schedules.capacityError(schedules)
+    const detail = this.#stores.schedules.capacityError(schedules, (bytes) =>
+      this.#stores.makeRoom(schedules[0]!, bytes),
+    )
     if (detail !== null) return reject(requestId, 'too-many-schedules', detail)
     // This is reported last, so that a client creates a missing topic only for a valid schedule.
     if (targetDetail !== undefined) return reject(requestId, 'invalid-target', targetDetail)

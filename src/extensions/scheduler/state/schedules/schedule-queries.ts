@@ -11,6 +11,7 @@ import { describeSchedule } from '../runs/run-output.ts'
 import { blockedReasonOf, isActiveRun } from '../runs/run-store.ts'
 import type { SchedulerStores } from '../scheduler-stores.ts'
 import type { StoredSchedule } from './schedule-store.ts'
+import { targetLabel } from './target-status.ts'
 
 /** The maximum number of schedules scanned for one page of runs. */
 const SCHEDULES_SCANNED_MAX = 5_000
@@ -30,12 +31,15 @@ export function querySchedules(
   if (query.kind === 'runs') return listRuns(stores, query)
   if (query.kind === 'missing-topics')
     return { kind: 'topics', names: query.names.filter((name) => context.topicIdOf(name) === null) }
+  const foundTargets = new Set(query.foundTargets)
   const { found, ...position } = stores.schedules.page(query.page, (item) => {
     if (query.targetQueue !== undefined && item.definition.target.queue !== query.targetQueue) return false
     if (query.only === 'linked')
       return item.definition.depends_on !== undefined || stores.schedules.dependents.has(item.id)
     if (query.only === undefined) return true
-    return item.definition.target.topic === undefined || isFailing(describe(stores, item, context))
+    const { target } = item.definition
+    if (target.topic === undefined && !foundTargets.has(targetLabel(target))) return true
+    return isFailing(describe(stores, item, context))
   })
   return { kind: 'schedules', states: found.map((item) => describe(stores, item, context)), ...position }
 }
@@ -45,7 +49,8 @@ function describe(stores: SchedulerStores, schedule: StoredSchedule, context: Se
   const runs = stores.runs.runsOf(schedule.id)
   const lastRun = runs.findLast((run) => !isActiveRun(run) || run.work?.error != null)
   const blockedReason = state.blockedReason ?? runs.map(blockedReasonOf).find(Boolean) ?? null
-  return { ...state, blockedReason, ...(lastRun && { lastRun }) }
+  // A spread is several times slower, and the console polls this for every schedule.
+  return Object.assign(state, { blockedReason }, lastRun && { lastRun })
 }
 
 /** Returns one page of the runs that match a query. The runs of one schedule are never split across pages. */

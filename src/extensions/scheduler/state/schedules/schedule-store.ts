@@ -1,5 +1,5 @@
 import { textBytes } from '../../../../base/byte-account.ts'
-import type { MemoryAccount, MemoryPool } from '../../../../base/memory-pool.ts'
+import type { MemoryPool } from '../../../../base/memory-pool.ts'
 import type { PageRequest } from '../../../../base/page-collector.ts'
 import { SortedStringSet } from '../../../../base/sorted-string-set.ts'
 import { calendarMsOf, type DecisionContext } from '../../../../state-machine/state-machine.ts'
@@ -9,6 +9,7 @@ import { dueTime } from '../../cron/next-run.ts'
 import type { ParsedSchedule } from '../../cron/parsed-schedule.ts'
 import type { NamedSchedule } from '../../definition.ts'
 import { DependencyGraph, type DependencyJoin } from '../dag/dependencies.ts'
+import { RunMemory, reservedRunBytes } from '../runs/run-memory.ts'
 import type { FiredRun } from '../runs/run-store.ts'
 import { type FiredRange, IDLE_MS_MAX, reopenFutureTimes } from './fired-ranges.ts'
 import { nextAnchoredRun, type ZoneAnchor } from './zone-anchor.ts'
@@ -160,8 +161,8 @@ export function progressEvent({ id }: StoredSchedule, progress: ScheduleProgress
   return { kind: 'progress-updated', id, progress }
 }
 
-/** The estimated memory of a schedule and its recent runs, excluding strings. */
-const OVERHEAD_BYTES = 4_500
+/** The estimated memory of a schedule, excluding its strings and runs. */
+const OVERHEAD_BYTES = 1_500
 /** A page of the schedule list ends with the schedule that takes it past this size. */
 const PAGE_BYTES_MAX = 2 * 1024 * 1024
 const PAGE_SKIPPED_MAX = 1_000
@@ -179,8 +180,7 @@ interface Entry {
  */
 export class ScheduleStore {
   readonly #memory: MemoryPool
-  /** The memory used by queue runs, by schedule name. See `RunStore.bytesOf`. */
-  readonly #runBytes = new Map<string, number>()
+  readonly runMemory: RunMemory
   readonly #timers: NamedTimers
   readonly #entries = new StateMap<string, Entry>()
   readonly #names = new SortedStringSet()
@@ -190,6 +190,7 @@ export class ScheduleStore {
   constructor(timers: NamedTimers, memory: MemoryPool) {
     this.#timers = timers
     this.#memory = memory
+    this.runMemory = new RunMemory(memory)
   }
 
   get count(): number {
@@ -209,7 +210,7 @@ export class ScheduleStore {
     return this.#entries.get(id)?.schedule
   }
 
-  /** Returns the estimated memory of a schedule without its queue runs, or 0 if it does not exist. */
+  /** Returns the estimated memory of a schedule and its reserve for runs, or 0 if it does not exist. */
   bytesOf(id: string): number {
     return this.#entries.get(id)?.byteLength ?? 0
   }
@@ -245,7 +246,6 @@ export class ScheduleStore {
     if (event.kind === 'schedule-deleted') {
       if (existing === undefined) return
       this.#charge(existing, -1)
-      this.#runBytes.delete(id)
       this.#names.delete(id)
       this.dependents.replace(existing.schedule, null)
       this.#entries.delete(id)
@@ -262,30 +262,15 @@ export class ScheduleStore {
 
   /** Counts a schedule towards its owner's memory, or stops counting it. */
   #charge({ schedule, byteLength }: Omit<Entry, 'timerId'>, sign: 1 | -1): void {
-    const { id, owner } = schedule
-    this.#memory.of(owner?.name).add(sign * byteLength)
-    this.#runMemoryOf(schedule).add(sign * (this.#runBytes.get(id) ?? 0))
-  }
-
-  /** Runs pile up in a queue without workers, and must leave memory for the owner's other queues. */
-  #runMemoryOf({ owner, definition }: NamedSchedule): MemoryAccount {
-    return this.#memory.of(owner?.name).resource(`queue ${definition.target.queue ?? ''}`)
-  }
-
-  /** Charges a schedule's owner for the current size of its runs. */
-  chargeRuns(id: string, bytes: number): void {
-    const growth = bytes - (this.#runBytes.get(id) ?? 0)
-    const schedule = growth === 0 ? undefined : this.get(id)
-    if (schedule === undefined) return
-    this.#runBytes.set(id, bytes)
-    this.#runMemoryOf(schedule).add(growth)
+    this.#memory.of(schedule.owner?.name).add(sign * byteLength)
+    if (sign < 0) this.runMemory.charge(schedule, 0)
   }
 
   /**
    * Returns an error message if these schedules, which have one owner, exceed a memory limit. Returns null if
-   * they fit.
+   * they fit. It first calls `makeRoom` with the bytes that it needs.
    */
-  capacityError(schedules: readonly NamedSchedule[]): string | null {
+  capacityError(schedules: readonly NamedSchedule[], makeRoom: (bytes: number) => void): string | null {
     const user = schedules[0]?.owner?.name
     let bytes = 0
     let movedBytes = 0
@@ -293,16 +278,12 @@ export class ScheduleStore {
       const existing = this.#entries.get(named.id)
       bytes += scheduleBytes(named)
       if (existing !== undefined && existing.schedule.owner?.name === user) bytes -= existing.byteLength
-      else movedBytes += this.#runBytes.get(named.id) ?? 0
+      else movedBytes += this.runMemory.bytesOf(named.id)
     }
+    if (bytes > 0) makeRoom(bytes)
     const account = this.#memory.of(user)
     const reason = account.rejection(bytes) ?? account.transferRejection(movedBytes)
     return reason === null ? null : `cannot save the schedule: ${reason}: delete unused schedules`
-  }
-
-  /** Returns whether the memory limit of a schedule's owner allows `bytes` more for a run. */
-  canGrow(schedule: NamedSchedule, bytes: number): boolean {
-    return this.#runMemoryOf(schedule).canGrow(bytes)
   }
 
   #setEntry(schedule: StoredSchedule, byteLength: number): void {
@@ -320,5 +301,6 @@ export class ScheduleStore {
 
 /** Returns the estimated memory use of a schedule, in bytes. */
 function scheduleBytes({ id, definition, owner }: NamedSchedule): number {
-  return OVERHEAD_BYTES + 12 * id.length + 2 * textBytes(JSON.stringify([definition, owner]))
+  const stringBytes = 12 * id.length + 2 * textBytes(JSON.stringify([definition, owner]))
+  return OVERHEAD_BYTES + reservedRunBytes(definition) + stringBytes
 }
