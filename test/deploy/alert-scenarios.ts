@@ -82,6 +82,7 @@ export const WRITTEN_SCENARIOS: Readonly<Record<string, readonly Samples[]>> = {
   ProduceLatencyHigh: allSlow('millrace_request_duration_seconds', 'api="Produce",'),
   RequestMemoryExhausted: stays('millrace_request_memory_blocked_connections'),
   ServiceMemoryExhausted: grows('millrace_service_memory_rejections_total{service="jobs"}'),
+  LimitKeysEvicted: grows('millrace_limit_evicted_total{domain="web",limit="login"}'),
   IdempotencyKeysHigh: [
     { millrace_idempotency_keys: constant(70), millrace_idempotency_keys_max: constant(100) },
   ],

@@ -337,6 +337,12 @@ groups:
         annotations:
           summary: "The {{ $labels.service }} service on {{ $labels.instance }} is rejecting new state"
           description: "Delete unused state, or raise {{ $labels.limit }}."
+      - alert: MillraceLimitKeysEvicted
+        expr: increase(millrace_limit_evicted_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Rate limit {{ $labels.limit }} in domain {{ $labels.domain }} forgot the usage of keys"
+          description: "Those keys got a full quota. Raise the limit's keys setting if it tracks that many, and otherwise service.memory.bytes."
       - alert: MillraceIdempotencyKeysHigh
         expr: millrace_idempotency_keys / millrace_idempotency_keys_max > 0.65
         for: 15m

@@ -7,7 +7,13 @@ export interface KeyTableOptions {
   readonly keysMax: number
   readonly secret: HashSecret
   /** The memory account shared with other tables. The table stops growing when the account is full. */
-  readonly account: ByteAccount
+  readonly account: Pick<ByteAccount, 'fits' | 'add'>
+  /** Whether the owner stores the rows that `takeChanged` reports. */
+  readonly isPersisted?: boolean
+  /** Returns how much usage would be forgotten with a row. A key with 0 is idle. */
+  usageOf(row: MeterRow): number
+  /** Called for each key that is forgotten although it is not idle. */
+  onEvict(): void
 }
 
 /** A key's row in a `KeyTable`. It is valid only until the next key is inserted. */
@@ -25,15 +31,15 @@ export interface DrainedKey {
   readonly isChanged: boolean
 }
 
-/**
- * Target maximum of keys per hash table shard. Copying and rehashing a shard of this size takes less than a
- * millisecond.
- */
+/** A shard is split before it has more keys or cells. Rebuilding it takes a few milliseconds. */
 const SHARD_KEYS_MAX = 8_192
-/**
- * A shard's extra capacity, in standard deviations of its key count. About one shard in 30,000 exceeds it.
- */
-const HEADROOM_DEVIATIONS = 4
+const SHARD_CELLS_MAX = 524_288
+/** A shard reuses the slots of idle keys instead of growing if at least this part of its keys is idle. */
+const IDLE_SHARE_MIN = 1 / 8
+/** The most keys that a shard compares at once, because all shards of a table become full at the same time. */
+const SAMPLE_KEYS_MAX = 256
+/** The part of such a sample that a full shard selects for eviction. */
+const VICTIM_SHARE = 1 / 32
 const CAPACITY_MIN = 8
 /** The maximum number of cells per array. It bounds the cost of copying when an array grows. */
 const BLOCK_CELLS_MAX = 32_768
@@ -44,73 +50,64 @@ const SHARD_BYTES = 1_000
 /** The memory for key texts that a shard starts with. */
 const TEXT_BYTES_MIN = 256
 
-/** Per-key flags, stored in the low bits of the link to the next slot. */
-const IS_REFERENCED = 1
-const IS_CHANGED = 2
-const FLAG_BITS = 2
-const FLAGS_MASK = IS_REFERENCED | IS_CHANGED
+/** The flag in the lowest bit of the link to the next slot. */
+const IS_CHANGED = 1
+/** The usage of an idle key whose stored row still has usage, as after a reset. It outlasts other idle keys. */
+const UNSAVED_USAGE = Number.MIN_VALUE
 
 /**
  * A compact hash table from string keys to fixed-width rows of numbers, stored in typed arrays. The overhead
- * is 21 to 35 bytes per key. A full table evicts a key that was not used recently. The table is sharded, so
- * that growing causes no long pause.
+ * is 21 to 35 bytes per key. New keys replace idle keys before the table grows. A table that cannot grow evicts
+ * the keys with the least usage. The table is sharded, so that growing causes no long pause.
  */
 export class KeyTable {
   readonly #width: number
   readonly #options: KeyTableOptions
-  readonly #shards: (Shard | undefined)[]
   /**
-   * Maps each shard that could not be created within the memory limit to the shard that holds its keys
-   * instead.
+   * The shard for each value of a hash's high bits. Adjacent entries can share a shard (extendible hashing: Fagin
+   * et al., ACM TODS 4(3), 1979).
    */
-  #redirects: Map<number, number> | null = null
-  readonly #counts: Counts = { keys: 0, evictions: 0, changes: 0 }
+  #shards: (Shard | undefined)[] = [undefined]
+  #trimCursor = 0
+  readonly #counts: Counts = { keys: 0, changes: 0 }
   /** The latest key, its hash and its row if it has one, because one check looks its key up several times. */
   #latestKey: string | null = null
   #latestHash = 0
   #latestRow: SlotRow | null = null
 
   constructor(width: number, options: KeyTableOptions) {
-    const shardCount = Math.ceil(options.keysMax / SHARD_KEYS_MAX)
-    const share = options.keysMax / shardCount
-    // Keys spread unevenly. The headroom keeps a shard from evicting before the table is full.
-    const headroom = shardCount === 1 ? 0 : HEADROOM_DEVIATIONS * Math.sqrt(share)
     this.#width = width
-    this.#options = { ...options, keysMax: Math.ceil(share + headroom) }
-    this.#shards = new Array<Shard | undefined>(shardCount).fill(undefined)
+    this.#options = options
   }
 
   get keyCount(): number {
     return this.#counts.keys
   }
 
-  /** The number of keys evicted so far. */
-  get evictionCount(): number {
-    return this.#counts.evictions
-  }
-
-  /** Returns a key's row and marks the key as recently used. Returns null if the key is absent. */
+  /** Returns a key's row, or null if the key is absent. */
   find(key: string): KeyRow | null {
-    return this.#find(key, IS_REFERENCED)
-  }
-
-  /**
-   * Returns a key's row, or null, without marking the key as recently used. A repeated lookup thus counts as
-   * one use.
-   */
-  peek(key: string): KeyRow | null {
-    return this.#find(key, 0)
+    if (key !== this.#latestKey) {
+      const hash = keyHash(key, this.#options.secret)
+      const shard = this.#shards[this.#indexOf(hash)]
+      const slot = shard?.find(key, hash) ?? -1
+      this.#latestKey = key
+      this.#latestHash = hash
+      this.#latestRow = slot < 0 ? null : shard!.rowOf(slot)
+    }
+    return this.#latestRow
   }
 
   /** Returns a key's row for writing and flags it as changed. A new key gets a row of zeros. */
   getOrCreate(key: string): MeterRow {
-    return this.#getOrCreate(key, IS_CHANGED)
+    const row = this.find(key) ?? this.#add(key)
+    row?.markChanged()
+    return row ?? { cells: new Float64Array(this.#width), at: 0 }
   }
 
   /** Overwrites a key's row with cells from `takeChanged`, without flagging it as changed. */
   restore(key: string, cells: ArrayLike<number>): void {
-    const row = this.#getOrCreate(key, 0)
-    row.cells.set(cells, row.at)
+    const row = this.find(key) ?? this.#add(key)
+    row?.cells.set(cells, row.at)
   }
 
   /**
@@ -134,7 +131,7 @@ export class KeyTable {
    * later.
    */
   keys(): Iterable<string> {
-    const lists = this.#shards.map((shard) => shard?.keys ?? [])
+    const lists = Array.from(new Set(this.#shards), (shard) => shard?.keys ?? [])
     return (function* () {
       for (const keys of lists)
         for (let slot = 0, count = keys.length; slot < count; slot++)
@@ -148,62 +145,65 @@ export class KeyTable {
       if (shard === undefined) continue
       for (const [slot, key] of shard.keys.entries())
         if (key !== undefined) yield { key, isChanged: shard.clearChanged(slot) }
-      this.#shards[index] = undefined
+      this.#shards.fill(undefined, index, this.#shards.lastIndexOf(shard) + 1)
       this.#latestKey = null
       shard.close()
     }
   }
 
-  #find(key: string, flags: number): SlotRow | null {
-    if (key !== this.#latestKey) {
-      const hash = keyHash(key, this.#options.secret)
-      const shard = this.#shards[this.#indexOf(hash)]
-      const slot = shard?.find(key, hash) ?? -1
-      this.#latestKey = key
-      this.#latestHash = hash
-      this.#latestRow = slot < 0 ? null : shard!.rowOf(slot)
+  /** Frees the memory of the next shard's idle keys if they are the majority. Returns how many cells it has read. */
+  trim(): number {
+    const shard = this.#shards[this.#trimCursor % this.#shards.length]
+    if (shard === undefined) return 0
+    this.#trimCursor = this.#shards.lastIndexOf(shard) + 1
+    const slots = shard.usedSlots()
+    if (slots.length < shard.count / 2) this.#rebuild(shard, slots, 1)
+    return shard.count * this.#width
+  }
+
+  /** Adds the key that `find` has just missed. Returns null if the key is too long for the remaining memory. */
+  #add(key: string): KeyRow | null {
+    const hash = this.#latestHash
+    this.#shards[0] ??= new Shard(this.#width, this.#options, this.#counts, CAPACITY_MIN)
+    const old = this.#shards[this.#indexOf(hash)]!
+    // Shards grow evenly. Different thresholds keep them from splitting at the same time.
+    const share = 0.5 + (hash >>> 0) / 2 ** 33
+    if (old.count >= share * Math.min(SHARD_KEYS_MAX, SHARD_CELLS_MAX / this.#width)) {
+      if (this.#shards.indexOf(old) === this.#shards.lastIndexOf(old))
+        this.#shards = this.#shards.flatMap((shard) => [shard, shard])
+      this.#rebuild(old, old.usedSlots(), 2)
     }
-    this.#latestRow?.setFlags(flags)
+    const shard = this.#shards[this.#indexOf(hash)]!
+    const slot = shard.add(key, hash)
+    if (slot < 0) this.#options.onEvict()
+    this.#latestRow = slot < 0 ? null : shard.rowOf(slot)
     return this.#latestRow
   }
 
-  #getOrCreate(key: string, flags: number): MeterRow {
-    const found = this.#find(key, flags)
-    if (found !== null) return found
-    const index = this.#indexOf(this.#latestHash)
-    const shard = this.#shards[index] ?? this.#addShard(index)
-    const slot = shard.add(key, this.#latestHash)
-    if (slot < 0) return { cells: new Float64Array(this.#width), at: 0 }
-    shard.setFlags(slot, flags)
-    this.#latestRow = shard.rowOf(slot)
-    return this.#latestRow
-  }
-
-  /**
-   * Creates the shard at `index`. If the memory account is full and another shard exists, redirects to that
-   * shard instead.
-   */
-  #addShard(index: number): Shard {
-    const bytes = SHARD_BYTES + TEXT_BYTES_MIN + CAPACITY_MIN * (BYTES_PER_KEY + BYTES_PER_CELL * this.#width)
-    const existing = this.#options.account.fits(bytes)
-      ? -1
-      : this.#shards.findIndex((shard) => shard !== undefined)
-    if (existing < 0) this.#shards[index] = new Shard(this.#width, this.#options, this.#counts)
-    else this.#redirects = (this.#redirects ?? new Map<number, number>()).set(index, existing)
-    return this.#shards[existing < 0 ? index : existing]!
+  /** Replaces a shard with `partCount` new ones, which get the keys in `slots`. */
+  #rebuild(old: Shard, slots: readonly number[], partCount: number): void {
+    const first = this.#shards.indexOf(old)
+    const length = (this.#shards.lastIndexOf(old) + 1 - first) / partCount
+    old.close()
+    for (let start = first; this.#shards[start] === old; start += length) {
+      const isInPart = (index: number) => index >= start && index < start + length
+      const moved = slots.filter((slot) => isInPart(this.#indexOf(old.hashOf(slot))))
+      const shard = new Shard(this.#width, this.#options, this.#counts, Math.max(CAPACITY_MIN, moved.length))
+      for (const slot of moved) shard.moveFrom(old, slot)
+      this.#shards.fill(shard, start, start + length)
+    }
+    this.#latestKey = null
   }
 
   /** Selects a shard by the high bits of a hash. The low bits select the chain within the shard. */
   #indexOf(hash: number): number {
-    const index = Math.floor(((hash >>> 0) / 2 ** 32) * this.#shards.length)
-    return this.#redirects?.get(index) ?? index
+    return Math.floor(((hash >>> 0) / 2 ** 32) * this.#shards.length)
   }
 }
 
 /** Running totals over all shards of a table, which can have a thousand shards. */
 interface Counts {
   keys: number
-  evictions: number
   changes: number
 }
 
@@ -224,7 +224,7 @@ class Shard {
   readonly #blocks: Float64Array[] = []
   readonly #blockBits: number
   /**
-   * Two adjacent integers per slot: the key's hash, and `(next slot + 1) << FLAG_BITS | flags`. A link of 0
+   * Two adjacent integers per slot: the key's hash, and `(next slot + 1) << 1 | IS_CHANGED`. A link of 0
    * ends the chain.
    */
   #links = new Int32Array(0)
@@ -233,15 +233,23 @@ class Shard {
   readonly #width: number
   readonly #options: KeyTableOptions
   readonly #counts: Counts
-  /** The next slot that CLOCK (second-chance) eviction examines. */
-  #clockHand = 0
+  /** The slots to reuse next, last first, and the highest usage that they had when they were selected. */
+  #victims: number[] = []
+  #victimUsageMax = 0
+  /** The slot that is evicted first among keys with equal usage. It rotates, so that old keys go first. */
+  #firstVictim = 0
 
-  constructor(width: number, options: KeyTableOptions, counts: Counts) {
+  constructor(width: number, options: KeyTableOptions, counts: Counts, capacity: number) {
     this.#counts = counts
     this.#width = width
     this.#blockBits = Math.max(0, Math.floor(Math.log2(BLOCK_CELLS_MAX / width)))
     this.#options = options
     options.account.add(SHARD_BYTES + TEXT_BYTES_MIN)
+    this.#resize(capacity)
+  }
+
+  hashOf(slot: number): number {
+    return this.#links[slot * 2]!
   }
 
   rowOf(slot: number): SlotRow {
@@ -253,6 +261,7 @@ class Shard {
   close(): void {
     const slotBytes = (this.#links.length / 2) * (BYTES_PER_KEY + BYTES_PER_CELL * this.#width)
     this.#options.account.add(-SHARD_BYTES - slotBytes - this.#textBytesMax)
+    this.#counts.changes -= this.changedCount
     this.#counts.keys -= this.keys.filter((key) => key !== undefined).length
   }
 
@@ -261,22 +270,24 @@ class Shard {
     const links = this.#links
     let slot = this.#chainHeads[hash & (this.#chainHeads.length - 1)]! - 1
     while (slot >= 0 && (links[slot * 2] !== hash || this.keys[slot] !== key))
-      slot = (links[slot * 2 + 1]! >> FLAG_BITS) - 1
+      slot = (links[slot * 2 + 1]! >> 1) - 1
     return slot
   }
 
-  setFlags(slot: number, flags: number): void {
-    const previous = this.#links[slot * 2 + 1]!
-    if ((previous & flags) === flags) return
-    this.#links[slot * 2 + 1] = previous | flags
-    if ((flags & ~previous & IS_CHANGED) === 0) return
+  #isChanged(slot: number): boolean {
+    return (this.#links[slot * 2 + 1]! & IS_CHANGED) !== 0
+  }
+
+  markChanged(slot: number): void {
+    if (this.#isChanged(slot)) return
+    this.#links[slot * 2 + 1]! |= IS_CHANGED
     this.changedCount++
     this.#counts.changes++
   }
 
   /** Clears a slot's changed flag, and returns whether it was set. */
   clearChanged(slot: number): boolean {
-    if ((this.#links[slot * 2 + 1]! & IS_CHANGED) === 0) return false
+    if (!this.#isChanged(slot)) return false
     this.#links[slot * 2 + 1]! &= ~IS_CHANGED
     this.changedCount--
     this.#counts.changes--
@@ -284,11 +295,11 @@ class Shard {
   }
 
   #nextOf(slot: number): number {
-    return this.#links[slot * 2 + 1]! >> FLAG_BITS
+    return this.#links[slot * 2 + 1]! >> 1
   }
 
   #setNext(slot: number, next: number): void {
-    this.#links[slot * 2 + 1] = (next << FLAG_BITS) | (this.#links[slot * 2 + 1]! & FLAGS_MASK)
+    this.#links[slot * 2 + 1] = (next << 1) | (this.#links[slot * 2 + 1]! & IS_CHANGED)
   }
 
   /**
@@ -296,20 +307,31 @@ class Shard {
    * together.
    */
   add(key: string, hash: number): number {
-    const { account, keysMax } = this.#options
+    const { account } = this.#options
     const bytes = textBytes(key)
     const missingBytes = this.#textBytes + bytes - this.#textBytesMax
     const canFitText = missingBytes <= 0 || this.#counts.keys === 0 || account.fits(missingBytes)
     if (!canFitText && bytes > this.#textBytesMax) return -1
-    const isFull =
-      !canFitText || this.count === keysMax || (this.count * 2 === this.#links.length && !this.#grow())
-    const slot = isFull ? this.#evict() : this.count++
-    while (!canFitText && this.#textBytes + bytes > this.#textBytesMax) this.#evict()
+    const slot = this.#freeSlot(canFitText)
+    while (!canFitText && this.#textBytes + bytes > this.#textBytesMax) this.#freeSlot(false)
+    return this.#insert(slot, key, hash)
+  }
+
+  /** Takes over a key with its row from another shard. This shard must have a spare slot. */
+  moveFrom(old: Shard, oldSlot: number): void {
+    const slot = this.#insert(this.count++, old.keys[oldSlot]!, old.hashOf(oldSlot))
+    const from = old.rowOf(oldSlot)
+    const to = this.rowOf(slot)
+    for (let cell = 0; cell < this.#width; cell++) to.cells[to.at + cell] = from.cells[from.at + cell]!
+    if (old.#isChanged(oldSlot)) this.markChanged(slot)
+  }
+
+  #insert(slot: number, key: string, hash: number): number {
     this.#counts.keys++
     this.keys[slot] = key
-    this.#textBytes += bytes
+    this.#textBytes += textBytes(key)
     if (this.#textBytes > this.#textBytesMax) {
-      account.add(this.#textBytes - this.#textBytesMax)
+      this.#options.account.add(this.#textBytes - this.#textBytesMax)
       this.#textBytesMax = this.#textBytes
     }
     this.#links[slot * 2] = hash
@@ -323,16 +345,19 @@ class Shard {
     this.#chainHeads[chain] = slot + 1
   }
 
-  /**
-   * Grows the shard by 25 %. Returns false if the memory account is full. The initial capacity is always
-   * granted.
-   */
+  /** Returns whether the shard has a spare slot, after growing by 25 % if the limits allow that. */
   #grow(): boolean {
     const { keysMax, account } = this.#options
-    const capacity = Math.min(keysMax, Math.max(CAPACITY_MIN, Math.ceil(this.count * 1.25)))
-    const bytes = (capacity - this.count) * (BYTES_PER_KEY + BYTES_PER_CELL * this.#width)
-    if (this.count > 0 && !account.fits(bytes)) return false
-    account.add(bytes)
+    if (this.count > 0 && this.#counts.keys >= keysMax) return false
+    if (this.count * 2 < this.#links.length) return true
+    const addedCount = Math.min(keysMax - this.#counts.keys, Math.ceil(this.count / 4))
+    if (!account.fits(addedCount * (BYTES_PER_KEY + BYTES_PER_CELL * this.#width))) return false
+    this.#resize(this.count + addedCount)
+    return true
+  }
+
+  #resize(capacity: number): void {
+    this.#options.account.add((capacity - this.count) * (BYTES_PER_KEY + BYTES_PER_CELL * this.#width))
     this.#links = copyInto(this.#links, new Int32Array(capacity * 2))
     const blockSlots = 2 ** this.#blockBits
     for (let block = this.count >> this.#blockBits; block * blockSlots < capacity; block++) {
@@ -341,23 +366,76 @@ class Shard {
       this.#blocks[block] = copyInto(this.#blocks[block] ?? NO_CELLS, cells)
     }
     if (capacity > this.#chainHeads.length) {
-      this.#chainHeads = new Int32Array(this.#chainHeads.length * 2)
+      this.#chainHeads = new Int32Array(2 ** Math.ceil(Math.log2(capacity)))
       for (let slot = 0; slot < this.count; slot++) if (this.keys[slot] !== undefined) this.#link(slot)
     }
+  }
+
+  #usageOf(slot: number): number {
+    if (this.keys[slot] === undefined) return 0
+    const isUnsaved = this.#options.isPersisted && this.#isChanged(slot)
+    return this.#options.usageOf(this.rowOf(slot)) || (isUnsaved ? UNSAVED_USAGE : 0)
+  }
+
+  /** Returns the slots of the keys that are not idle. */
+  usedSlots(): number[] {
+    return this.keys.map((_, slot) => slot).filter((slot) => this.#usageOf(slot) > 0)
+  }
+
+  /** Returns an empty slot: a spare one, else an idle key's, else a new one, else that of a key with little usage. */
+  #freeSlot(mayGrow: boolean): number {
+    if (mayGrow && this.count * 2 < this.#links.length && this.#grow()) return this.count++
+    for (;;) {
+      const isIdleNext = this.#victims.length > 0 ? this.#victimUsageMax === 0 : this.#selectIdle(mayGrow)
+      if (!isIdleNext && mayGrow && this.#grow()) {
+        this.#victims = []
+        return this.count++
+      }
+      if (this.#victims.length === 0) this.#selectLeastUsed(mayGrow)
+      const slot = this.#victims.pop()
+      if (slot === undefined) continue
+      const usage = this.#usageOf(slot)
+      // The key has been used since it was selected.
+      if (usage > this.#victimUsageMax) continue
+      if (usage > UNSAVED_USAGE) this.#options.onEvict()
+      return this.#remove(slot)
+    }
+  }
+
+  /** Returns evenly spaced slots from `#firstVictim`. An empty slot is of no use if a key's text needs memory. */
+  #sample(withEmpty: boolean): number[] {
+    const stride = Math.ceil(this.count / SAMPLE_KEYS_MAX)
+    const slots: number[] = []
+    for (let distance = 0; distance < this.count; distance += stride) {
+      const slot = (this.#firstVictim + distance) % this.count
+      if (withEmpty || this.keys[slot] !== undefined) slots.push(slot)
+    }
+    return slots
+  }
+
+  /** Selects idle keys as victims. Returns false if they are too few to be worth further samples. */
+  #selectIdle(withEmpty: boolean): boolean {
+    const sample = this.#sample(withEmpty)
+    const idle = sample.filter((slot) => this.#usageOf(slot) === 0)
+    if (idle.length < sample.length * IDLE_SHARE_MIN) return false
+    this.#setVictims(idle, 0)
     return true
   }
 
-  /**
-   * Frees and returns a slot with the second-chance algorithm: a key used since the clock hand last passed is
-   * skipped once.
-   */
-  #evict(): number {
-    while ((this.#links[this.#clockHand * 2 + 1]! & IS_REFERENCED) !== 0) {
-      this.#links[this.#clockHand * 2 + 1]! &= ~IS_REFERENCED
-      this.#clockHand = (this.#clockHand + 1) % this.count
-    }
-    const slot = this.#clockHand
-    this.#clockHand = (slot + 1) % this.count
+  #selectLeastUsed(withEmpty: boolean): void {
+    const sample = this.#sample(withEmpty).map((slot) => ({ slot, usage: this.#usageOf(slot) }))
+    const least = sample.sort((a, b) => a.usage - b.usage).slice(0, Math.ceil(sample.length * VICTIM_SHARE))
+    const slots = least.map(({ slot }) => slot)
+    this.#setVictims(slots, least.at(-1)?.usage ?? 0)
+  }
+
+  #setVictims(slots: number[], usageMax: number): void {
+    this.#victims = slots.reverse()
+    this.#victimUsageMax = usageMax
+    this.#firstVictim = (slots[0] ?? this.#firstVictim) + 1
+  }
+
+  #remove(slot: number): number {
     const key = this.keys[slot]
     if (key === undefined) return slot
     this.#unlink(slot)
@@ -367,7 +445,6 @@ class Shard {
     this.#counts.keys--
     const { cells, at } = this.rowOf(slot)
     cells.fill(0, at, at + this.#width)
-    this.#counts.evictions++
     return slot
   }
 
@@ -397,12 +474,8 @@ class SlotRow implements KeyRow {
     this.at = at
   }
 
-  setFlags(flags: number): void {
-    this.#shard.setFlags(this.#slot, flags)
-  }
-
   markChanged(): void {
-    this.setFlags(IS_CHANGED)
+    this.#shard.markChanged(this.#slot)
   }
 }
 

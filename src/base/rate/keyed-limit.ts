@@ -52,13 +52,24 @@ const CONVERT_WORK_MAX = 40_000
  */
 const RETIRED_MAX = 4
 
+/** The options of a `KeyedLimit`. If the account has a reserve that `canGrow` opens, blocked keys may use it. */
+type Options = Omit<KeyTableOptions, 'usageOf' | 'onEvict'> & {
+  readonly account: { canGrow?(bytes: number): boolean }
+}
+
 /**
  * Applies one rate limit separately to each of many keys, storing a few numbers per key. If the table is
- * full, a key that was not checked recently is evicted, which resets its usage.
+ * full, the key with the least usage is evicted, which resets that usage.
  */
 export class KeyedLimit {
-  #tableOptions: KeyTableOptions
+  /** The number of keys that were evicted although they had usage or a block, and when that last happened. */
+  readonly evictions = { count: 0, lastMs: Number.NEGATIVE_INFINITY }
+  #tableOptions: Options
   #meter: Meter
+  /** The limit's own meter, which `withMeter` does not replace. */
+  #ownMeter: Meter
+  /** The time of the latest write, or 0 if it is unknown. The tables compare the usage of their keys at this time. */
+  #nowMs = 0
   #emptyRow: MeterRow
   #usage: KeyTable
   /**
@@ -66,16 +77,45 @@ export class KeyedLimit {
    * has a key holds its usage.
    */
   readonly #retired: RetiredTable[] = []
-  /** The number of keys evicted from the usage tables of earlier rate limit definitions. */
-  #evictionCount = 0
   /** The blocked keys, or null if no key has been blocked yet. */
   #blocks: KeyTable | null = null
 
-  constructor(meter: Meter, tableOptions: KeyTableOptions) {
+  constructor(meter: Meter, tableOptions: Options) {
     this.#tableOptions = tableOptions
     this.#meter = meter
+    this.#ownMeter = meter
     this.#emptyRow = createEmptyRow(meter)
-    this.#usage = new KeyTable(meter.width, tableOptions)
+    this.#usage = this.#createUsageTable()
+  }
+
+  #createUsageTable(): KeyTable {
+    // Advancing a row can change it, and the clock may have been set back.
+    const copy = createEmptyRow(this.#ownMeter)
+    return this.#createTable(copy.cells.length, this.#tableOptions, ({ cells, at }) => {
+      const meter = this.#ownMeter
+      for (let cell = 0; cell < meter.width; cell++) copy.cells[cell] = cells[at + cell]!
+      meter.advance(copy, this.#nowMs)
+      // Whole tokens would be too coarse for keys that bring their own bucket size.
+      if (meter.kind === 'bucket') return meter.waitMs(copy, meter.limit, this.#nowMs)
+      return meter.limit - meter.available(copy, this.#nowMs)
+    })
+  }
+
+  #createTable(width: number, options: Options, usageOf: KeyTableOptions['usageOf']): KeyTable {
+    return new KeyTable(width, {
+      ...options,
+      usageOf: (row) => (this.#nowMs === 0 ? 1 : usageOf(row)),
+      onEvict: () => {
+        this.evictions.count++
+        this.evictions.lastMs = this.#nowMs
+      },
+    })
+  }
+
+  /** Frees the memory of some idle keys. Returns how many numbers it has read. See `KeyTable.trim`. */
+  trim(nowMs: number): number {
+    this.#nowMs = nowMs
+    return this.#usage.trim() + (this.#blocks?.trim() ?? 0)
   }
 
   /** The number of tracked keys. Approximate while rows are converted to a new definition. */
@@ -83,8 +123,9 @@ export class KeyedLimit {
     return this.#retired.reduce((count, { table }) => Math.max(count, table.keyCount), this.#usage.keyCount)
   }
 
-  get evictionCount(): number {
-    return this.#evictionCount + this.#usage.evictionCount
+  /** The part of the key cap that is in use. */
+  get fullness(): number {
+    return Math.max(this.keyCount, this.#blocks?.keyCount ?? 0) / this.#tableOptions.keysMax
   }
 
   /** How many numbers the rate limit stores for each key's usage. */
@@ -113,6 +154,7 @@ export class KeyedLimit {
    * the same state layout.
    */
   changeMeter(meter: Meter): void {
+    this.#ownMeter = meter
     this.#meter = meter
   }
 
@@ -135,11 +177,11 @@ export class KeyedLimit {
   convertTo(meter: Meter, keysMax: number, nowMs: number): void {
     const table = this.#usage
     this.#retired.push({ table, drain: table.drain(), from: this.#meter, to: meter, atMs: nowMs })
-    this.#evictionCount += table.evictionCount
     this.#tableOptions = { ...this.#tableOptions, keysMax }
     this.#meter = meter
+    this.#ownMeter = meter
     this.#emptyRow = createEmptyRow(meter)
-    this.#usage = new KeyTable(meter.width, this.#tableOptions)
+    this.#usage = this.#createUsageTable()
     this.convertBatch(nowMs)
   }
 
@@ -160,11 +202,12 @@ export class KeyedLimit {
    * that have no usage at `nowMs`.
    */
   convertBatch(nowMs: number): void {
+    this.#nowMs = nowMs
     const keyWork = this.#retired.reduce((work, { from, to }) => work + KEY_WORK + from.width + to.width, 0)
     for (let work = 0; work < CONVERT_WORK_MAX && this.isConverting; work += keyWork) {
       const { done, value } = this.#retired[0]!.drain.next()
       if (done === true) this.#retired.shift()
-      else if (this.#usage.peek(value.key) === null) {
+      else if (this.#usage.find(value.key) === null) {
         const row = this.#convertedRow(value.key)!
         // An empty row is kept if it still has to be persisted, as after a reset.
         if (value.isChanged || this.#isUsed(row, nowMs)) this.#store(value.key, row)
@@ -179,7 +222,7 @@ export class KeyedLimit {
   #convertedRow(key: string): MeterRow | null {
     let row: MeterRow | null = null
     for (const { table, from, to, atMs } of this.#retired) {
-      row = table.peek(key) ?? row
+      row = table.find(key) ?? row
       if (row !== null) row = convertRow(from, row, to, atMs)
     }
     return row
@@ -200,7 +243,7 @@ export class KeyedLimit {
    * table if needed.
    */
   #usageTableFor(key: string): KeyTable {
-    if (this.#retired.length === 0 || this.#usage.peek(key) !== null) return this.#usage
+    if (this.#retired.length === 0 || this.#usage.find(key) !== null) return this.#usage
     const row = this.#convertedRow(key)
     if (row !== null) this.#store(key, row)
     return this.#usage
@@ -211,6 +254,7 @@ export class KeyedLimit {
    * state.
    */
   check(key: string, cost: number, nowMs: number): LimitResult {
+    this.#nowMs = nowMs
     const found = this.#usageTableFor(key).find(key)
     let row: MeterRow = found ?? this.#emptyRow
     this.#meter.advance(row, nowMs)
@@ -238,7 +282,7 @@ export class KeyedLimit {
 
   /** Builds the check result for a key from an already computed `waitMs`. Consumes nothing. */
   result(key: string, waitMs: number, reserved: number, nowMs: number): LimitResult {
-    const row = this.#usageTableFor(key).peek(key) ?? this.#emptyRow
+    const row = this.#usageTableFor(key).find(key) ?? this.#emptyRow
     this.#meter.advance(row, nowMs)
     return this.#resultOf(key, row, waitMs, reserved, nowMs)
   }
@@ -249,11 +293,12 @@ export class KeyedLimit {
 
   /** Returns a key's usage row, which is valid only until the next call of another method. */
   rowOf(key: string): MeterRow {
-    return this.#usageTableFor(key).peek(key) ?? createEmptyRow(this.#meter)
+    return this.#usageTableFor(key).find(key) ?? createEmptyRow(this.#meter)
   }
 
   /** Consumes `cost` units, even beyond the limit. A negative cost is a refund. */
   charge(key: string, cost: number, nowMs: number): void {
+    this.#nowMs = nowMs
     if (cost === 0) return
     const row = this.#usageTableFor(key).getOrCreate(key)
     this.#meter.advance(row, nowMs)
@@ -276,6 +321,7 @@ export class KeyedLimit {
 
   /** Rejects all checks of a key for `durationMs`. */
   block(key: string, durationMs: number, nowMs: number): void {
+    this.#nowMs = nowMs
     const { cells, at } = this.#blockTable().getOrCreate(key)
     cells[at] = nowMs + durationMs
     cells[at + 1] = durationMs
@@ -312,12 +358,12 @@ export class KeyedLimit {
     for (const keys of lists)
       for (const key of keys) {
         const nowMs = now()
-        const row = this.#usage.peek(key) ?? this.#convertedRow(key)
+        const row = this.#usage.find(key) ?? this.#convertedRow(key)
         yield row !== null && this.#isUsed(row, nowMs) ? this.#toStoredRow('use', key, row, nowMs) : null
       }
     for (const key of this.#blocks?.keys() ?? []) {
       const nowMs = now()
-      const row = this.#blocks!.peek(key)
+      const row = this.#blocks!.find(key)
       yield row !== null && row.cells[row.at]! > nowMs ? this.#toStoredRow('block', key, row, nowMs) : null
     }
   }
@@ -335,9 +381,10 @@ export class KeyedLimit {
 
   /**
    * Restores one key's persisted rate limit state. Ignores state whose size does not fit the current
-   * algorithm.
+   * algorithm. `atMs` is when the state was read, if that is known.
    */
-  restore({ kind, key, cells }: StoredRow): void {
+  restore({ kind, key, cells }: StoredRow, atMs = 0): void {
+    this.#nowMs = atMs
     const meter = this.#meter
     if (kind === 'block') this.#blockTable().restore(key, cells)
     else if (meter.decode !== undefined) {
@@ -347,7 +394,12 @@ export class KeyedLimit {
   }
 
   #blockTable(): KeyTable {
-    this.#blocks ??= new KeyTable(BLOCK_WIDTH, this.#tableOptions)
+    if (this.#blocks !== null) return this.#blocks
+    const { account } = this.#tableOptions
+    const fits = (account.canGrow ?? account.fits).bind(account)
+    const options = { ...this.#tableOptions, account: { fits, add: account.add.bind(account) } }
+    const remainingMs = ({ cells, at }: MeterRow) => Math.max(0, cells[at]! - this.#nowMs)
+    this.#blocks = this.#createTable(BLOCK_WIDTH, options, remainingMs)
     return this.#blocks
   }
 

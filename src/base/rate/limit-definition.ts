@@ -63,14 +63,14 @@ export interface LimitDefinition {
   readonly rounding?: Rounding
   /** For `concurrency`: the duration after which an unreleased slot is freed, such as `30s`. */
   readonly lease?: string
-  /** The maximum number of keys to track. Default: 100,000. */
+  /** The maximum number of keys to track. Default: 2,000,000. */
   readonly keys?: number
 }
 
 /** The maximum value of a limit, burst or cost. */
 export const AMOUNT_MAX = 1_000_000_000
 /** The default for the maximum number of keys that a rate limit tracks. */
-export const KEYS_DEFAULT = 100_000
+export const KEYS_DEFAULT = 2_000_000
 const KEYS_MAX = 10_000_000
 const PARTS_DEFAULT = 60
 const DURATION_MS_MAX = 366 * UNIT_MS.d

@@ -54,7 +54,7 @@ function withRateOptions(command: CliCommand): CliCommand {
     )
     .option(
       '--keys <count>',
-      'maximum number of keys, such as users or IP addresses, that the rate limit tracks (default: 100000)',
+      'maximum number of keys, such as users or IP addresses, that the rate limit tracks (default: 2000000)',
       parseNonNegative,
     )
 }

@@ -49,7 +49,7 @@ export type LimitWithCounts = {
   /** How often brokers report rate limit usage to the leader in `leased` or `eventual` mode. Default: `100ms`, or a tenth of the refill time if that is shorter. */
   "sync"?: string
   "envoy"?: EnvoyDescriptor
-  /** The maximum number of keys, such as user IDs, whose usage the rate limit tracks. Default: 100,000. */
+  /** The maximum number of keys, such as user IDs, whose usage the rate limit tracks. Default: 2,000,000. */
   "keys"?: number
   "counts": LimitCounts
   /** The user who last saved the definition, and with whose permissions it runs. Omitted if that client was not authenticated. */
@@ -470,7 +470,7 @@ export type LimitChanges = {
   /** How often brokers report rate limit usage to the leader in `leased` or `eventual` mode. Default: `100ms`, or a tenth of the refill time if that is shorter. */
   "sync"?: string
   "envoy"?: EnvoyDescriptor
-  /** The maximum number of keys, such as user IDs, whose usage the rate limit tracks. Default: 100,000. */
+  /** The maximum number of keys, such as user IDs, whose usage the rate limit tracks. Default: 2,000,000. */
   "keys"?: number
   /** The settings that return to their defaults, by name or by a path such as `retry.attempts`. */
   "unset"?: (string)[]
@@ -517,7 +517,7 @@ export type Limit = {
   /** How often brokers report rate limit usage to the leader in `leased` or `eventual` mode. Default: `100ms`, or a tenth of the refill time if that is shorter. */
   "sync"?: string
   "envoy"?: EnvoyDescriptor
-  /** The maximum number of keys, such as user IDs, whose usage the rate limit tracks. Default: 100,000. */
+  /** The maximum number of keys, such as user IDs, whose usage the rate limit tracks. Default: 2,000,000. */
   "keys"?: number
 }
 
@@ -981,7 +981,7 @@ export type LimitDefinition = {
   /** How often brokers report rate limit usage to the leader in `leased` or `eventual` mode. Default: `100ms`, or a tenth of the refill time if that is shorter. */
   "sync"?: string
   "envoy"?: EnvoyDescriptor
-  /** The maximum number of keys, such as user IDs, whose usage the rate limit tracks. Default: 100,000. */
+  /** The maximum number of keys, such as user IDs, whose usage the rate limit tracks. Default: 2,000,000. */
   "keys"?: number
 }
 

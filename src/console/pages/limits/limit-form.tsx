@@ -196,7 +196,7 @@ function LimitFields({ values, bind, isNew }: Form<Values> & { readonly isNew: b
           {text('zone', 'Time zone', { placeholder: 'UTC' })}
           {text('parts', 'Sub-windows', { type: 'number', placeholder: '60' })}
           {text('rounding', 'Rounding', { suggestions: ['interpolate', 'conservative'] })}
-          {text('keys', 'Maximum keys', { type: 'number', placeholder: '100000' })}
+          {text('keys', 'Maximum keys', { type: 'number', placeholder: '2000000' })}
           <SelectField label="If unavailable" options={{ '': 'Allow', deny: 'Deny' }} {...bind('on_error')} />
           <SelectField
             label="Consistency"

@@ -151,7 +151,7 @@ const RULE_PROPERTIES = {
   ),
   envoy: IMPORTED_DESCRIPTOR_SCHEMA,
   keys: integer(
-    'The maximum number of keys, such as user IDs, whose usage the rate limit tracks. Default: 100,000.',
+    'The maximum number of keys, such as user IDs, whose usage the rate limit tracks. Default: 2,000,000.',
     { minimum: 1, maximum: 10_000_000 },
   ),
 } as const

@@ -143,7 +143,7 @@ export class EventualLimit implements LocalEvaluator {
 
   applySyncResult({ key }: KeyUsageReport, result: KeySyncResult, _sentMs: number, nowMs: number): void {
     if (result.mode !== 'eventual') return
-    for (const row of result.rows) this.#usage.restore(row)
+    for (const row of result.rows) this.#usage.restore(row, nowMs)
     const unreported = this.#unreported.get(key)
     // Reapply the local usage that the leader has not received yet.
     if (unreported !== undefined && nowMs < unreported.windowEndMs)

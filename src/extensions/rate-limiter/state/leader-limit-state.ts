@@ -88,7 +88,7 @@ export class LeaderLimit<Memory extends ByteAccount = ByteAccount> implements Ch
     this.secret = secret
     this.memory = memory
     const tableOptions = { keysMax: rule.keys ?? KEYS_DEFAULT, secret: hashSecret(secret), account: memory }
-    this.usage = new KeyedLimit(createRuleMeter(rule, this.slotCount), tableOptions)
+    this.usage = new KeyedLimit(createRuleMeter(rule, this.slotCount), { ...tableOptions, isPersisted: true })
     this.topKeys = new TopKeys(memory)
     this.keyOf = compileMatcher(rule.match)
   }
@@ -152,9 +152,9 @@ export class LeaderLimit<Memory extends ByteAccount = ByteAccount> implements Ch
     return this.usage.takeChanged((row) => visit(row, this.width), nowMs)
   }
 
-  restore(row: LimitRow): void {
+  restore(row: LimitRow, atMs?: number): void {
     if (row.kind === 'override') this.overrideOf(row.key)?.restore(row.cells)
-    else this.usage.restore(row)
+    else this.usage.restore(row, atMs)
   }
 
   get size(): number {
@@ -283,7 +283,8 @@ export class LeaderLimit<Memory extends ByteAccount = ByteAccount> implements Ch
   }
 
   get counts(): LimitCounts {
-    const { keyCount: keys, evictionCount: evicted } = this.usage
+    const { keyCount: keys, evictions } = this.usage
+    const evicted = evictions.count
     // A spread is many times slower, and the console polls this for every limit.
     const { allowed, near, rejected, shadow } = this.#counts
     return { allowed, near, rejected, shadow, keys, evicted, overrides: this.overrides?.byKey.size ?? 0 }

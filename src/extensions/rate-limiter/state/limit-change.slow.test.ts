@@ -169,7 +169,7 @@ describe('a limit with many keys', () => {
     for (const key of KEYS) check(key, 4)
     for (const limit of [11, 12, 13, 14]) set(limit)
     expect(set(15)).toMatchObject({ events: [], replies: [{ reply: { busy: expect.any(String) } }] })
-    while (sync().timers!.length > 0);
+    while (sync().timers![0]?.delayMs === 5);
     expect(set(15).events).toHaveLength(1)
     expect(check(KEYS.at(-1)!, 0)).toBe(11)
   })

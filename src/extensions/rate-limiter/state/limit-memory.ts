@@ -12,28 +12,22 @@ const LIMIT_BYTES = 2_500
  * rows of doubles, even if the limit's memory quota is used up.
  */
 const FIRST_ROWS_BYTES_PER_CELL = 64
-/**
- * The keys of capacity per byte of a rate limit's fixed memory overhead. Its key table and its table of
- * blocked keys each use one pointer per 8,192 keys.
- */
-const KEYS_PER_BYTE = 512
 
 /** Estimates the memory use of a limit without keys. */
 function limitBytes(rule: LimitRule, owner: Owner | undefined): number {
-  const tableBytes =
-    FIRST_ROWS_BYTES_PER_CELL * createRuleMeter(rule).width + Math.ceil((rule.keys ?? 0) / KEYS_PER_BYTE)
+  const tableBytes = FIRST_ROWS_BYTES_PER_CELL * createRuleMeter(rule).width
   return LIMIT_BYTES + PREPAID_BYTES + tableBytes + 2 * textBytes(JSON.stringify([rule, owner]))
 }
 
 /**
  * Memory account for one rate limit's keys. It counts toward the quota of the limit's domain, which counts
- * toward the owner's quota. When the quota is exhausted, the limit evicts its own coldest keys and never
+ * toward the owner's quota. When the quota is exhausted, the limit evicts its own least used keys and never
  * those of another limit.
  */
 export class LimitMemory extends ByteAccount {
   /**
-   * While usage is restored from the log: the limit's memory use when that usage was written. It overrides
-   * the quota, which depends on the load order.
+   * While usage is restored from the log: the limit's memory use when that usage was written. That much fits
+   * regardless of the quota, which depends on the load order.
    */
   restoredBytes: number | undefined
   /** Whether the keys are being copied to a new table, which temporarily needs more memory. */
@@ -90,11 +84,15 @@ export class LimitMemory extends ByteAccount {
 
   override fits(bytes: number): boolean {
     const totalBytes = this.usedBytes + bytes
-    if (totalBytes <= PREPAID_BYTES) return true
-    if (this.restoredBytes !== undefined) return totalBytes <= this.restoredBytes
+    if (totalBytes <= Math.max(PREPAID_BYTES, this.restoredBytes ?? 0)) return true
     // A conversion briefly holds two copies of the keys, which can exceed the share of one limit.
     if (this.isConverting()) return this.#pool.of(this.#share.user).canGrow(bytes)
     return this.#share.rejection(bytes) === null
+  }
+
+  /** Like `fits`, but may use the reserve, so that a limit that is full of keys can still block one. */
+  canGrow(bytes: number): boolean {
+    return this.usedBytes + bytes <= (this.restoredBytes ?? PREPAID_BYTES) || this.#share.canGrow(bytes)
   }
 
   override add(bytes: number): void {

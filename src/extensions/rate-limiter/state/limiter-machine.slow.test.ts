@@ -317,7 +317,7 @@ describe('rate limit usage', () => {
     decide({ kind: 'flush' })
     expect(events.slice(before).map((event) => 'name' in event && event.name)).toEqual(names)
     let count = 0
-    while (decide({ kind: 'flush' }).timers!.length > 0) count++
+    while (decide({ kind: 'flush' }).timers![0]?.delayMs === 5) count++
     expect(count).toBeGreaterThan(2)
   })
 

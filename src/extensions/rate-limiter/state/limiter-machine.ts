@@ -36,6 +36,7 @@ import {
   type PartitioningEvent,
   type StoredDefinition,
 } from './domain-partitioning.ts'
+import { capacityWarning, isWorthTrimming, trimSome } from './key-capacity.ts'
 import { LeaderLimit, type LimitEventEmitter, type LimitRow } from './leader-limit-state.ts'
 import { LimitEventBuffer } from './limit-event-buffer.ts'
 import { LimitMemory } from './limit-memory.ts'
@@ -140,8 +141,13 @@ type LimitEvent = { readonly domain: string; readonly name: string } & (
     })
   | { readonly kind: 'deleted' }
   | OverrideEvent
-  /** The usage of some keys at the time of the event. For `bytes`, see `LimitMemory.restoredBytes`. */
-  | { readonly kind: 'usage'; readonly rows: readonly LimitRow[]; readonly bytes?: number }
+  /** The usage of some keys at `atMs`, which earlier releases omit. For `bytes`, see `LimitMemory.restoredBytes`. */
+  | {
+      readonly kind: 'usage'
+      readonly rows: readonly LimitRow[]
+      readonly atMs?: number
+      readonly bytes?: number
+    }
 )
 
 /** A rate limit's definition, statistics and owner, as returned by the state machine. */
@@ -235,6 +241,7 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
   #isPublishScheduled = false
   /** Round-robin position of the next limit to flush. */
   #flushCursor = 0
+  #trimCursor = 0
   readonly #usageSync = new UsageSyncHandler()
   /**
    * Distinguishes this state machine instance from all others. With a domain's revision, it forms the version
@@ -450,15 +457,17 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
   }
 
   /**
-   * Resumes converting the recorded usage of limits whose definition has changed, and expiring overrides. Also
+   * Resumes converting the recorded usage of limits whose definition has changed, trimming, and expiring overrides. Also
    * reads the clock, because a checkpoint may start before the first command and must write the usage as of the
    * current time.
    */
   resume(context: ServiceContext): Decision {
     this.#nowMs = this.#clock.read(context.wallMs, context.monotonicMs)
-    const isConverting = this.#allLimits().some(({ limit }) => limit.usage.isConverting)
+    const hasWork = this.#allLimits().some(
+      ({ limit }) => limit.usage.isConverting || isWorthTrimming(limit.usage),
+    )
     const { events, timers = [] } = this.#expireOverrides(context)
-    return { events, timers: isConverting ? [...timers, ...this.#scheduleUsageTimers('')] : timers }
+    return { events, timers: hasWork ? [...timers, ...this.#scheduleUsageTimers('')] : timers }
   }
 
   /**
@@ -502,7 +511,7 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
       case 'usage':
         if (limit === undefined) return
         limit.memory.restoredBytes = event.bytes
-        for (const row of event.rows) limit.restore(row)
+        for (const row of event.rows) limit.restore(row, event.atMs)
         limit.memory.restoredBytes = undefined
         return
       case 'deleted':
@@ -554,7 +563,9 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
         }
         // The limit may be deleted and recreated while the checkpoint is in progress.
         for (const rows of this.#usageChunks(limit, () => limits.get(name) === limit))
-          yield rows === null ? null : { kind: 'usage', domain, name, rows, bytes: limit.memory.usedBytes }
+          yield rows === null
+            ? null
+            : { kind: 'usage', domain, name, rows, atMs: this.#nowMs, bytes: limit.memory.usedBytes }
         for (const [, override] of limit.overrides?.byKey.checkpointEntries() ?? []) {
           if (limits.get(name) !== limit) break
           yield {
@@ -602,10 +613,11 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
         yield [`${domain}/${name}`, denialOf(owner, rule, () => limitOwnerPermissions(domain, rule))]
   }
 
-  *healthWarnings() {
-    for (const [domain, limits] of this.#domains.entries())
-      for (const [, { rule }] of this.partitioning.isHome(domain) ? limits.entries() : [])
-        yield ambiguousZoneWarning('limit', domain, rule.zone)
+  *healthWarnings(nowMs: number) {
+    for (const { domain, limit } of this.#allLimits()) {
+      if (this.partitioning.isHome(domain)) yield ambiguousZoneWarning('limit', domain, limit.rule.zone)
+      yield capacityWarning(domain, limit.usage, nowMs)
+    }
   }
 
   *samples(metric: string): Generator<ServiceSample, void, undefined> {
@@ -666,7 +678,7 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
         : { results, nowMs, isByKey }
       // A retry must not get redirects again that are outdated by then.
       const isInterim = usedKeys !== null && results.every((result) => 'partition' in result)
-      const events = usages.map((usage): LimiterEvent => ({ kind: 'usage', domain, ...usage }))
+      const events = usages.map((usage): LimiterEvent => ({ kind: 'usage', domain, ...usage, atMs: nowMs }))
       return { events, replies: [{ requestId: batchRequestId, reply, isVolatile: true, isInterim }], timers }
     }
     const command: LimiterCommand = { kind: 'check', domain, checks, progress }
@@ -738,7 +750,7 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
 
   /**
    * Persists the usage that changed since the last flush. If it exceeds `bytesMax`, another flush
-   * follows shortly and starts at the next limit.
+   * follows shortly and starts at the next limit. Otherwise it frees the memory of some idle keys.
    */
   #flushUsage(bytesMax: number): Decision {
     const events: LimiterEvent[] = []
@@ -756,10 +768,16 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
         remainingBytes -= estimateRowBytes(row) + width
         return remainingBytes > 0 ? 'more' : 'enough'
       }, this.#nowMs)
-      if (rows.length > 0) events.push({ kind: 'usage', domain, name, rows, bytes: limit.memory.usedBytes })
+      if (rows.length > 0)
+        events.push({ kind: 'usage', domain, name, rows, atMs: this.#nowMs, bytes: limit.memory.usedBytes })
     }
     this.#isFlushScheduled = !isComplete || converting.some((usage) => usage.isConverting)
-    return { events, timers: this.#isFlushScheduled ? [flushTimer(FLUSH_BACKLOG_DELAY_MS)] : [] }
+    if (this.#isFlushScheduled) return { events, timers: [flushTimer(FLUSH_BACKLOG_DELAY_MS)] }
+    const large = limits.map(({ limit }) => limit.usage).filter(isWorthTrimming)
+    if (large.length === 0) return { events, timers: [] }
+    trimSome(large[this.#trimCursor++ % large.length]!, this.#nowMs)
+    this.#isFlushScheduled = true
+    return { events, timers: [flushTimer(FLUSH_INTERVAL_MS)] }
   }
 
   #allLimits() {
