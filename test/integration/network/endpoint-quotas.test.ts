@@ -1,6 +1,8 @@
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import { jobService } from '../../../src/extensions/jobs/service.ts'
+import { lockService } from '../../../src/extensions/locks/service.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { batchOf, produce } from '../../support/clients/kafka-request-helpers.ts'
 import { runCli } from '../../support/clients/run-cli.ts'
@@ -12,15 +14,18 @@ const MIB = 1024 * 1024
 let broker: MemoryBroker
 const sockets: Socket[] = []
 beforeAll(async () => {
-  broker = await MemoryBroker.start({
-    'http.listener': '127.0.0.1:0',
-    'resp.listener': '127.0.0.1:0',
-    'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,HTTP:SASL_PLAINTEXT,RESP:SASL_PLAINTEXT',
-    'listener.name.http.plain.sasl.jaas.config': JAAS,
-    'listener.name.resp.plain.sasl.jaas.config': JAAS,
-    'http.max.waiting.requests.per.user': '1',
-    'endpoint.request.memory.max.bytes': String(4 * MIB),
-  })
+  broker = await MemoryBroker.start(
+    {
+      'http.listener': '127.0.0.1:0',
+      'resp.listener': '127.0.0.1:0',
+      'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,HTTP:SASL_PLAINTEXT,RESP:SASL_PLAINTEXT',
+      'listener.name.http.plain.sasl.jaas.config': JAAS,
+      'listener.name.resp.plain.sasl.jaas.config': JAAS,
+      'http.max.waiting.requests.per.user': '1',
+      'endpoint.request.memory.max.bytes': String(4 * MIB),
+    },
+    { services: [jobService.clone(), lockService.clone()] },
+  )
   await broker.createTopic(await broker.connect(), 'logs')
 })
 afterAll(async () => {
