@@ -490,6 +490,7 @@ export const EDGES: readonly Edge[] = [
       'src/extensions/webhooks/message/body-formats.ts',
       'src/base/json-syntax.ts',
       'src/gateway/http/fastify-router.ts',
+      'src/kafka-client/json-record.ts',
     ],
     modules: ['node:buffer'],
   },

@@ -11,6 +11,7 @@ import { withoutForgedHeaders } from './broker-headers.ts'
 import type { PartitionProgress } from './partition-progress.ts'
 import { SubscriptionIndex } from './subscription-index.ts'
 
+/** The services of the broker that reading a backlog needs. */
 export interface BacklogDependencies {
   readonly sourceTopics: Pick<SourceTopics, 'read' | 'longPoll'>
   readonly lookups: Pick<AuthorizedLookups, 'find'>
