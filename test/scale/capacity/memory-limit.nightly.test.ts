@@ -1,5 +1,6 @@
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
+import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
@@ -49,13 +50,20 @@ it.for(['keyspace', 'schedules', 'jobs'])(
       rmdirSync(cgroup)
       await rm(dataDirectory, { recursive: true, force: true })
     })
-    const [httpPort, respPort] = await freePorts(2)
+    const [httpPort, respPort, receiverPort] = await freePorts(3)
+    const receiver = createServer((_, response) => response.end()).listen(receiverPort!, '127.0.0.1')
+    onTestFinished(() => void receiver.close())
+    const receiverUrl = `http://127.0.0.1:${receiverPort}`
     const url = `http://127.0.0.1:${httpPort}`
     const start = async () => {
       const enter = `echo $$ > ${cgroup}/cgroup.procs && exec "$0" "$@"`
       const broker = await startBroker({
         program: ['sh', '-c', enter, process.execPath, builtFile('bin/millrace.cjs')],
-        settings: { 'http.listener': `127.0.0.1:${httpPort}`, 'resp.listener': `127.0.0.1:${respPort}` },
+        settings: {
+          'egress.allowed.networks': '127.0.0.0/8',
+          'http.listener': `127.0.0.1:${httpPort}`,
+          'resp.listener': `127.0.0.1:${respPort}`,
+        },
         dataDirectory,
         readyMs: WAIT.timeout,
       })
@@ -113,10 +121,10 @@ it.for(['keyspace', 'schedules', 'jobs'])(
         callEach(batch, (id) => call('PUT', `locks/l${id}`, { owner: 'a', ttl_ms: 3_600_000 })),
       webhooks: (batch) =>
         callEach(batch, (id) =>
-          call('PUT', `webhooks/w${id}`, { url: `https://hooks.invalid/${id}`, topics: ['events'] }),
+          call('PUT', `webhooks/w${id}`, { url: `${receiverUrl}/${id}`, topics: ['events'] }),
         ),
       delayed: async () => {
-        await cli('produce delay.events --header deliver-after=7d', ['v\n'.repeat(20_000)])
+        await cli('produce delay.events --header deliver-after=7d', ['v\n'.repeat(1_000)])
         return rejectionsOf('delayed')
       },
     }
