@@ -50,7 +50,9 @@ function queues(take: (fixture: SchedulerFixture, queue: string) => boolean): ()
   return () => {
     const fixture = new SchedulerFixture(0, { jobs: createMemory() })
     return (name, queue) => {
-      fixture.execute({ kind: 'put-queue', queue, settings: {}, owner: { name, clientHost: '' } })
+      // The default retention would give way to new jobs.
+      const settings = { retention_jobs: 10_000 }
+      fixture.execute({ kind: 'put-queue', queue, settings, owner: { name, clientHost: '' } })
       return take(fixture, queue)
     }
   }
