@@ -231,4 +231,4 @@ spec:
         resources:
           requests:
             storage: 100Gi
-# Checksum: 3cc4d1f80551d8f3641b65941bf21c1f9af613361efdfcbf5357a432f6b5a40e
+# Checksum: a8a7d65af952fdef29136d6908ace1e0563b50e847e08d320f7023ccfae3c5c9

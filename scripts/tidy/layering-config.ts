@@ -564,6 +564,7 @@ export const EDGES: readonly Edge[] = [
       'src/base/merge-unread-input.ts',
       'src/endpoint/http-route.ts',
       'src/gateway/http/route-authorization.ts',
+      'src/gateway/http/serve-route.ts',
     ],
     modules: ['node:stream'],
   },

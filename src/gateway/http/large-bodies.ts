@@ -1,6 +1,13 @@
+import type { ServerResponse } from 'node:http'
 import type { ByteBudget } from '../../base/byte-budget.ts'
-import { MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
-import type { HttpExchange } from './http-connection.ts'
+import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
+
+/** The parts of an `HttpExchange` that a reservation uses. */
+interface Exchange {
+  readonly connection: { readonly slot: ClientSlot }
+  readonly response: ServerResponse
+  largeReservation?: Promise<boolean>
+}
 
 /** The size of a request body without its large values. A larger body needs `reserveLargeBody`. */
 export const SMALL_BODY_BYTES_MAX = 1024 * 1024
@@ -16,12 +23,12 @@ const HOLD_MS_MAX = 60_000
  * Large bodies have their own budgets, so they leave the request memory to small requests such as lease renewals.
  * An exchange reserves only once, because two that each waited for more would block each other.
  */
-export function reserveLargeBody(exchange: HttpExchange, bytes: number): Promise<boolean> {
+export function reserveLargeBody(exchange: Exchange, bytes: number): Promise<boolean> {
   exchange.largeReservation ??= reserve(exchange, bytes)
   return exchange.largeReservation
 }
 
-async function reserve({ connection: { slot }, response }: HttpExchange, bytes: number): Promise<boolean> {
+async function reserve({ connection: { slot }, response }: Exchange, bytes: number): Promise<boolean> {
   const { account, endpoint } = slot
   const { environment } = endpoint.admission
   // A user can always transfer two bodies at a time, whatever their size.

@@ -144,7 +144,8 @@ it('keeps a large payload through the loss of each broker, a backup and a restor
     expect(await hasPayload(httpPorts[broker % 3])).toBe(true)
     await cluster.start(broker)
   }
-  const [repository, dataDirectory] = [join(directory, 'backups'), join(directory, 'restored')]
+  const repository = join(directory, 'backups')
+  const dataDirectory = join(directory, 'restored')
   await cli(`backup create ${repository} -b ${cluster.bootstrap} --http 127.0.0.1:${httpPorts[0]}`)
   await cli(`backup restore ${repository} --data ${dataDirectory}`)
   const restored = await startBroker({ dataDirectory, settings: { 'http.listener': '127.0.0.1:0' } })

@@ -129,6 +129,7 @@ export function leasedJobsText(jobs: readonly LeasedJob[]): JsonText {
   return arrayText(texts)
 }
 
+/** Returns the JSON array of these items, without copying large values. */
 export function arrayText(items: readonly JsonText[]): JsonText {
   if (items.every((item) => typeof item === 'string')) return `[${items.join()}]`
   return ['[', items.map((item, index) => (index === 0 ? item : [',', item])), ']']

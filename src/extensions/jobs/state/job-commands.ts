@@ -291,7 +291,7 @@ export interface StoredJob {
   readonly job: JobSummary
   /** Set by a scan. */
   readonly revision?: JobRevision
-  readonly payload?: JobValue
+  readonly payload?: JobValue | undefined
   /** The record of the last attempt that has ended. */
   readonly last?: JobValue | undefined
 }

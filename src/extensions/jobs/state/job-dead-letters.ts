@@ -65,7 +65,9 @@ export function writeDeadLetters(queue: Queue, timerId: number, context: Service
 
 /** The output buffer is in memory, so it takes one large dead letter at a time. The others wait on disk. */
 function hasLargeOutput(context: ServiceContext): boolean {
-  return Array.from(context.pendingRecords()).some(({ value }) => (value?.length ?? 0) > LARGE_VALUE_BYTES)
+  return Array.from(context.pendingRecords?.() ?? []).some(
+    ({ value }) => (value?.length ?? 0) > LARGE_VALUE_BYTES,
+  )
 }
 
 function deadLetter(

@@ -632,7 +632,7 @@ describe('a job', () => {
     put({ retry: { attempts: 1 } })
     fixture.pass(MINUTE)
     enqueue({ retry: { attempts: 4 } })
-    expect(JSON.parse(leasedJobsText(take()))).toMatchObject([
+    expect(JSON.parse(leasedJobsText(take()) as string)).toMatchObject([
       { attempt: 2, max_attempts: 2, last_attempt: true, enqueued_at: formatTime(enqueuedMs) },
       { attempt: 2, max_attempts: 2, last_attempt: true, enqueued_at: formatTime(enqueuedMs) },
       { attempt: 1, max_attempts: 4, last_attempt: false, enqueued_at: formatTime(fixture.wallMs) },

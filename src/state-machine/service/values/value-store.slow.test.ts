@@ -37,7 +37,7 @@ class Documents implements ServiceMachine<ValueWrite, Entry, StoredValue, number
   readonly values = this
   readonly timerName = String
   readonly timerQueue: TimerQueue
-  readonly readByTimers: (string | null)[] = []
+  readonly readByTimers: unknown[] = []
   readonly #disk: MemoryPool
   readonly #entries = new StateMap<number, Entry>()
 
