@@ -113,7 +113,7 @@ export const MUTANTS: readonly Mutant[] = [
   mutant(
     'timers and undeliverable records are not split when their output is too large',
     BUILDER,
-    'byteLength + effectBytes > this.#options.batchBytesMax / 4',
+    'byteLength + effectBytes > groupBytes',
     'false',
   ),
   mutant(
