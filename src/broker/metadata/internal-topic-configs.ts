@@ -1,5 +1,5 @@
 import { SERVICE_CALLS_TOPICS } from '../../extensions/service-topics-and-configs.ts'
-import { RUN_MESSAGES_TOPIC } from '../../model/formats/runs-topic.ts'
+import { RUN_MESSAGES_TOPIC } from '../../model/formats/service-records.ts'
 import { AUDIT_TOPIC } from '../../model/security/audit-topic.ts'
 import { HISTORY_TOPICS, isProtectedTopic } from '../../security/protected-topics.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'

@@ -5,7 +5,7 @@ import type { ResourceCondition, ResourceWarning } from '../../model/broker/heal
 import type { RedriveProgress } from '../../model/broker/redrive.ts'
 import { DEAD_LETTER_TOPIC_NAME } from '../../model/formats/dead-letter-topics.ts'
 import { RedrivenOffsets } from '../../model/formats/redriven-offsets.ts'
-import { WEBHOOK_ENDPOINT_HEADER } from '../../model/formats/scheduled-webhook-records.ts'
+import { WEBHOOK_ENDPOINT_HEADER } from '../../model/formats/service-records.ts'
 import type { Permission } from '../../model/security/permissions.ts'
 import { headerText } from '../../protocol/record-fields.ts'
 import type { DeadLetterTopics, SourceTopics } from '../../state-machine/service/input/source-topics.ts'

@@ -1,6 +1,6 @@
 import { TimeSlice } from '../../base/time-slice.ts'
 import { sleep } from '../../base/timing.ts'
-import { RUN_MESSAGES_TOPIC } from '../../model/formats/runs-topic.ts'
+import { RUN_MESSAGES_TOPIC } from '../../model/formats/service-records.ts'
 import type { RecordCursor } from '../../protocol/records.ts'
 import type { InternalTopic } from '../../state-machine/internal-topic.ts'
 import type { ServiceSources } from '../../state-machine/service/define-service.ts'

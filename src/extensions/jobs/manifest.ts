@@ -1,4 +1,4 @@
-import { RUN_MESSAGES_TOPIC } from '../../model/formats/runs-topic.ts'
+import { RUN_MESSAGES_TOPIC } from '../../model/formats/service-records.ts'
 import type { HostingManifest } from '../../state-machine/service/define-service.ts'
 import { JOB_METRICS } from './metrics.ts'
 

@@ -3,7 +3,7 @@
  * JSON value. Its key is the name of the receiving queue, or null if the scheduler receives it.
  */
 import { getOrCreate } from '../../base/collections.ts'
-import { RUN_MESSAGES_TOPIC } from '../../model/formats/runs-topic.ts'
+import { RUN_MESSAGES_TOPIC } from '../../model/formats/service-records.ts'
 import { textHeader } from '../../protocol/record-fields.ts'
 import type { SourceDigest } from '../../state-machine/service/input/source-digest.ts'
 import { routeOrWait } from '../../state-machine/service/output-buffer/placeholder-routes.ts'

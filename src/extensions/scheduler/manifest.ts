@@ -1,5 +1,4 @@
-import { RUN_MESSAGES_TOPIC, RUNS_TOPIC } from '../../model/formats/runs-topic.ts'
-import { WEBHOOK_CALLS_TOPIC } from '../../model/formats/scheduled-webhook-records.ts'
+import { RUN_MESSAGES_TOPIC, RUNS_TOPIC, WEBHOOK_CALLS_TOPIC } from '../../model/formats/service-records.ts'
 import type { HostingManifest } from '../../state-machine/service/define-service.ts'
 import { SCHEDULER_METRICS } from './metrics.ts'
 

@@ -1,8 +1,5 @@
 import { CONNECT_PREFIX } from '../../model/formats/dead-letter-headers.ts'
-import {
-  WEBHOOK_CALLS_TOPIC,
-  WEBHOOK_ENDPOINT_HEADER,
-} from '../../model/formats/scheduled-webhook-records.ts'
+import { WEBHOOK_CALLS_TOPIC, WEBHOOK_ENDPOINT_HEADER } from '../../model/formats/service-records.ts'
 import type { EffectRecord } from '../../state-machine/service/service-machine.ts'
 import type { WebhookDefinition } from './definition.ts'
 

@@ -11,7 +11,7 @@ import {
   nullableInteger,
   string,
 } from '../../endpoint/json-schemas.ts'
-import { WEBHOOK_CALLS_TOPIC } from '../../model/formats/scheduled-webhook-records.ts'
+import { WEBHOOK_CALLS_TOPIC } from '../../model/formats/service-records.ts'
 import { TOPIC_NAME_LENGTH_MAX } from '../../model/formats/topic-name.ts'
 import type { FilterSources } from './filter/filter-schemas.ts'
 import { RECORD_FILTER_FIELDS } from './filter/filter-schemas.ts'

@@ -1,4 +1,4 @@
-import { WEBHOOK_CALLS_TOPIC } from '../../model/formats/scheduled-webhook-records.ts'
+import { WEBHOOK_CALLS_TOPIC } from '../../model/formats/service-records.ts'
 import type { HostingManifest } from '../../state-machine/service/define-service.ts'
 import { WEBHOOK_ATTEMPTS_TOPIC } from './attempts-topic.ts'
 import { WEBHOOK_METRICS } from './metrics.ts'

@@ -7,11 +7,11 @@ import {
   SHARE_PREFIX,
 } from '../../model/formats/dead-letter-headers.ts'
 import { DELIVER_AFTER, DELIVER_AT, SCHEDULE_ID } from '../../model/formats/delay-headers.ts'
-import { QUEUE_HEADER } from '../../model/formats/job-headers.ts'
 import {
+  QUEUE_HEADER,
   WEBHOOK_CALLS_TOPIC,
   WEBHOOK_ENDPOINT_HEADER,
-} from '../../model/formats/scheduled-webhook-records.ts'
+} from '../../model/formats/service-records.ts'
 import { validateTopicName } from '../../model/formats/topic-name.ts'
 import { headerText, textHeader } from '../../protocol/record-fields.ts'
 import type { ConsumedRecord, OutgoingRecord, RecordHeader } from '../record.ts'

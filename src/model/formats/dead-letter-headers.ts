@@ -1,6 +1,5 @@
 import type { RecordHeader } from '../../protocol/records.ts'
-import { QUEUE_HEADER } from './job-headers.ts'
-import { WEBHOOK_ENDPOINT_HEADER } from './scheduled-webhook-records.ts'
+import { QUEUE_HEADER, WEBHOOK_ENDPOINT_HEADER } from './service-records.ts'
 
 /** The prefix of Kafka Connect's dead-letter headers. Their numeric values are decimal strings. */
 export const CONNECT_PREFIX = '__connect.errors.'

@@ -7,10 +7,7 @@ import type {
 } from '../../../sdk/javascript/src/client.ts'
 import { BUILT_IN_SERVICES } from '../../../src/broker/service-host/hosted-services.ts'
 import { TransactionalProducer } from '../../../src/kafka-client/produce/transactional-producer.ts'
-import {
-  WEBHOOK_CALLS_TOPIC,
-  WEBHOOK_ENDPOINT_HEADER,
-} from '../../../src/model/formats/scheduled-webhook-records.ts'
+import { WEBHOOK_CALLS_TOPIC, WEBHOOK_ENDPOINT_HEADER } from '../../../src/model/formats/service-records.ts'
 import { loadCompression } from '../../../src/protocol/compression.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
 import { runCli } from '../../support/clients/run-cli.ts'

@@ -4,7 +4,7 @@ import type { JobCommand, JobReply, JobScan } from '../../../src/extensions/jobs
 import { decodeValue, type JobHeader } from '../../../src/extensions/jobs/state/job-values.ts'
 import type { SchedulerCommand, SchedulerReply } from '../../../src/extensions/scheduler/state/commands.ts'
 import type { StoredSchedule } from '../../../src/extensions/scheduler/state/schedules/schedule-store.ts'
-import { RUNS_TOPIC } from '../../../src/model/formats/runs-topic.ts'
+import { RUNS_TOPIC } from '../../../src/model/formats/service-records.ts'
 import { isRejected } from '../../../src/state-machine/pending-requests.ts'
 import { checkRunHistory } from '../../support/checkers/run-history.ts'
 import type { ClusterClient } from './cluster-client.ts'

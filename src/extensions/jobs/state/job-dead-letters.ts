@@ -1,5 +1,5 @@
 import { LARGE_VALUE_BYTES } from '../../../model/broker/large-values.ts'
-import { QUEUE_HEADER } from '../../../model/formats/job-headers.ts'
+import { QUEUE_HEADER } from '../../../model/formats/service-records.ts'
 import { textHeader } from '../../../protocol/record-fields.ts'
 import { routeOrWait } from '../../../state-machine/service/output-buffer/placeholder-routes.ts'
 import type { DenialOf } from '../../../state-machine/service/service-access.ts'

@@ -1,4 +1,4 @@
-import { RUN_MESSAGES_TOPIC } from '../../../model/formats/runs-topic.ts'
+import { RUN_MESSAGES_TOPIC } from '../../../model/formats/service-records.ts'
 import { unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
 import { routeOrCreateTopic } from '../../../state-machine/service/output-buffer/placeholder-routes.ts'
 import type { RowError } from '../../../state-machine/service/requests/relayed-rows.ts'

@@ -1,5 +1,8 @@
-import { RUN_MESSAGES_TOPIC, RUNS_TOPIC } from '../../../model/formats/runs-topic.ts'
-import { WEBHOOK_CALLS_TOPIC } from '../../../model/formats/scheduled-webhook-records.ts'
+import {
+  RUN_MESSAGES_TOPIC,
+  RUNS_TOPIC,
+  WEBHOOK_CALLS_TOPIC,
+} from '../../../model/formats/service-records.ts'
 import type { Owner } from '../../../model/security/owner.ts'
 import type { Effect, EffectRecord, ServiceContext } from '../../../state-machine/service/service-machine.ts'
 

@@ -2,7 +2,7 @@ import { compareNumbers, decimalParts, jsonMembers } from '../../../base/exact-j
 import { invalidJsonPathMessage, type JsonPath, parseJsonPath, valueAt } from '../../../base/json-path.ts'
 import { extractRecordJson } from '../../../base/record-json.ts'
 import type { FieldsOf, JsonOf } from '../../../endpoint/json-schemas.ts'
-import { WEBHOOK_CALLS_TOPIC } from '../../../model/formats/scheduled-webhook-records.ts'
+import { WEBHOOK_CALLS_TOPIC } from '../../../model/formats/service-records.ts'
 import type { SourceRecord } from '../../../state-machine/service/service-machine.ts'
 import {
   FILTER_CONDITION_SCHEMA,

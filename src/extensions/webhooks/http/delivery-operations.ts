@@ -1,6 +1,6 @@
 import { parseRfc3339, TIMESTAMP_REQUIREMENT } from '../../../base/rfc3339.ts'
 import type { QueryOf } from '../../../endpoint/define-route.ts'
-import { WEBHOOK_CALLS_TOPIC } from '../../../model/formats/scheduled-webhook-records.ts'
+import { WEBHOOK_CALLS_TOPIC } from '../../../model/formats/service-records.ts'
 import type { SourceRecord } from '../../../state-machine/service/service-machine.ts'
 import { mapCredentials, REDACTED } from '../credentials.ts'
 import { subscribedTopics } from '../definition.ts'

@@ -1,6 +1,6 @@
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { ZERO_UUID } from '../../../base/uuid.ts'
-import { WEBHOOK_CALLS_TOPIC } from '../../../model/formats/scheduled-webhook-records.ts'
+import { WEBHOOK_CALLS_TOPIC } from '../../../model/formats/service-records.ts'
 import type { StoredRecord } from '../../../protocol/records.ts'
 import { DEAD_LETTER_READER, type Reader } from '../../../state-machine/service/input/source-topics.ts'
 import { SERVICE_ACTOR } from '../../../state-machine/service/service-access.ts'

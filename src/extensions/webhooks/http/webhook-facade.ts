@@ -1,7 +1,7 @@
 import { sumBy } from '../../../base/collections.ts'
 import { compareStrings, type PageRequest } from '../../../base/page-collector.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
-import { WEBHOOK_CALLS_TOPIC } from '../../../model/formats/scheduled-webhook-records.ts'
+import { WEBHOOK_CALLS_TOPIC } from '../../../model/formats/service-records.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import type { RoutePort } from '../../../state-machine/service/define-service.ts'
 import { KEY_SEARCH_KEYS_MAX } from '../../../state-machine/service/input/source-topics.ts'

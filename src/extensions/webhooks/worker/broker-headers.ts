@@ -1,9 +1,6 @@
 import { createHash } from 'node:crypto'
 import { isFailureHeader, REDRIVE_COUNT_HEADER } from '../../../model/formats/dead-letter-headers.ts'
-import {
-  WEBHOOK_CALLS_TOPIC,
-  WEBHOOK_ENDPOINT_HEADER,
-} from '../../../model/formats/scheduled-webhook-records.ts'
+import { WEBHOOK_CALLS_TOPIC, WEBHOOK_ENDPOINT_HEADER } from '../../../model/formats/service-records.ts'
 import type { Keyring } from '../../../model/security/keyring.ts'
 import { contentBytes, headerText, RECORD_HEADERS_MAX, textHeader } from '../../../protocol/record-fields.ts'
 import type { RecordHeader } from '../../../protocol/records.ts'

@@ -5,10 +5,7 @@ import {
   REDRIVE_COUNT_HEADER,
   RETRY_TIMESTAMP,
 } from '../../../model/formats/dead-letter-headers.ts'
-import {
-  WEBHOOK_ENDPOINT_HEADER,
-  WEBHOOK_ID_HEADER,
-} from '../../../model/formats/scheduled-webhook-records.ts'
+import { WEBHOOK_ENDPOINT_HEADER, WEBHOOK_ID_HEADER } from '../../../model/formats/service-records.ts'
 import type { Keyring } from '../../../model/security/keyring.ts'
 import { headerText, textHeader } from '../../../protocol/record-fields.ts'
 import type { StoredRecord } from '../../../protocol/records.ts'

@@ -1,6 +1,6 @@
 import type { Environment } from '../../../base/environment.ts'
 import type { Uuid } from '../../../base/uuid.ts'
-import { WEBHOOK_CALLS_TOPIC } from '../../../model/formats/scheduled-webhook-records.ts'
+import { WEBHOOK_CALLS_TOPIC } from '../../../model/formats/service-records.ts'
 import { DEAD_LETTER_READER, type Reader } from '../../../state-machine/service/input/source-topics.ts'
 import { SERVICE_ACTOR } from '../../../state-machine/service/service-access.ts'
 import type { PartitionId, SourceRecord } from '../../../state-machine/service/service-machine.ts'

@@ -1,5 +1,5 @@
 import { getOrCreate } from '../../../base/collections.ts'
-import { WEBHOOK_ENDPOINT_HEADER } from '../../../model/formats/scheduled-webhook-records.ts'
+import { WEBHOOK_ENDPOINT_HEADER } from '../../../model/formats/service-records.ts'
 import type { SourceRecord } from '../../../state-machine/service/service-machine.ts'
 import { ParsedRecord } from '../filter/parsed-record.ts'
 import type { RecordFilter } from '../filter/record-filter.ts'

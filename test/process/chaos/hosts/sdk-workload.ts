@@ -1,6 +1,6 @@
 import type { Run } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { Millrace } from '../../../../sdk/javascript/src/millrace.ts'
-import { RUNS_TOPIC } from '../../../../src/model/formats/runs-topic.ts'
+import { RUNS_TOPIC } from '../../../../src/model/formats/service-records.ts'
 import { openCluster } from '../../../support/clients/connect-kafka-client.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
 import { readCommittedRecords } from '../../crash/committed-records.ts'

@@ -1,5 +1,5 @@
 import { serviceTopic } from '../../../../src/broker/metadata/internal-topics.ts'
-import { RUN_MESSAGES_TOPIC } from '../../../../src/model/formats/runs-topic.ts'
+import { RUN_MESSAGES_TOPIC } from '../../../../src/model/formats/service-records.ts'
 import { seededRandom } from '../../../support/data/seeded-random.ts'
 import { clusterServer } from '../brokers-under-test.ts'
 import { CrashingBroker, type MillraceCrashPlan } from '../crashing-broker.ts'

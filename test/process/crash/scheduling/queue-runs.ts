@@ -2,7 +2,7 @@ import type { ListedJob } from '../../../../sdk/javascript/src/generated/models.
 import type { Run } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { Millrace } from '../../../../sdk/javascript/src/millrace.ts'
 import { OVERLAP_POLICIES } from '../../../../src/extensions/scheduler/definition.ts'
-import { RUNS_TOPIC } from '../../../../src/model/formats/runs-topic.ts'
+import { RUNS_TOPIC } from '../../../../src/model/formats/service-records.ts'
 import { checkRunHistory } from '../../../support/checkers/run-history.ts'
 import { openCluster } from '../../../support/clients/connect-kafka-client.ts'
 import { sleep } from '../../../support/runtime/wait.ts'

@@ -1,7 +1,7 @@
 import type { Run } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { serviceTopic } from '../../../../src/broker/metadata/internal-topics.ts'
 import type { ConsumedRecord } from '../../../../src/kafka-client/record.ts'
-import { RUNS_TOPIC } from '../../../../src/model/formats/runs-topic.ts'
+import { RUNS_TOPIC } from '../../../../src/model/formats/service-records.ts'
 import { openCluster } from '../../../support/clients/connect-kafka-client.ts'
 import { createTopic } from '../../../support/clients/create-topic.ts'
 import { sleep } from '../../../support/runtime/wait.ts'

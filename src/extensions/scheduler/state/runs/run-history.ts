@@ -1,4 +1,4 @@
-import { RUNS_TOPIC } from '../../../../model/formats/runs-topic.ts'
+import { RUNS_TOPIC } from '../../../../model/formats/service-records.ts'
 import { routeOrWait } from '../../../../state-machine/service/output-buffer/placeholder-routes.ts'
 import { SERVICE_ACTOR } from '../../../../state-machine/service/service-access.ts'
 import type { EffectRecord, ServiceContext } from '../../../../state-machine/service/service-machine.ts'

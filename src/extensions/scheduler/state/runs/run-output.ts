@@ -1,4 +1,4 @@
-import { WEBHOOK_CALLS_TOPIC } from '../../../../model/formats/scheduled-webhook-records.ts'
+import { WEBHOOK_CALLS_TOPIC } from '../../../../model/formats/service-records.ts'
 import { routeOrWait } from '../../../../state-machine/service/output-buffer/placeholder-routes.ts'
 import { type DenialOf, SERVICE_ACTOR } from '../../../../state-machine/service/service-access.ts'
 import type {

@@ -1,9 +1,6 @@
 import { getOrCreate } from '../../../../base/collections.ts'
 import { SCHEDULE_ID } from '../../../../model/formats/delay-headers.ts'
-import {
-  WEBHOOK_ENDPOINT_HEADER,
-  WEBHOOK_ID_HEADER,
-} from '../../../../model/formats/scheduled-webhook-records.ts'
+import { WEBHOOK_ENDPOINT_HEADER, WEBHOOK_ID_HEADER } from '../../../../model/formats/service-records.ts'
 import { textHeader } from '../../../../protocol/record-fields.ts'
 import type { EffectRecord } from '../../../../state-machine/service/service-machine.ts'
 import type { ScheduleTarget } from '../../definition.ts'

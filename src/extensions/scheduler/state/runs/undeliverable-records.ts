@@ -1,5 +1,8 @@
-import { RUN_MESSAGES_TOPIC, RUNS_TOPIC } from '../../../../model/formats/runs-topic.ts'
-import { WEBHOOK_CALLS_TOPIC } from '../../../../model/formats/scheduled-webhook-records.ts'
+import {
+  RUN_MESSAGES_TOPIC,
+  RUNS_TOPIC,
+  WEBHOOK_CALLS_TOPIC,
+} from '../../../../model/formats/service-records.ts'
 import { routeOrCreateTopic } from '../../../../state-machine/service/output-buffer/placeholder-routes.ts'
 import { SERVICE_ACTOR } from '../../../../state-machine/service/service-access.ts'
 import {
