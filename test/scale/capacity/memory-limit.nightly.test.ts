@@ -152,6 +152,8 @@ it.for(['keyspace', 'schedules', 'jobs'])(
 
     for (const batch of range(0, batches.get('keyspace')! + 1))
       await redis([['DEL', ...range(batch, 500).map(String)]])
+    for (const batch of range(0, Math.min(100, batches.get('schedules')!)))
+      await callEach(batch, (id) => call('DELETE', `schedules/s${id}`))
     for (const queue of range(0, 8)) await call('DELETE', `queues/q${queue}`)
     for (const name of ['keyspace', 'counters', 'schedules', 'locks'])
       await expect.poll(() => addBatch(name), WAIT).not.toMatch(REFUSAL)
