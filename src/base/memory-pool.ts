@@ -10,6 +10,10 @@ export interface PoolLimits {
   capacityBytes(): number
   /** The capacity that a pool which borrows memory could reach if no other pool did. See `MemoryAccount.canGrow`. */
   ceilingBytes?(): number
+  /** The capacity that a pool which borrows memory would have if none did. */
+  sliceBytes?(): number
+  /** The least capacity from which a pool which borrows memory computes shares. See `MemoryAccount.freeBytes`. */
+  shareBaseBytes?(): number
   /** Called after each change of the pool's usage. */
   onChange?(usedBytes: number): void
   /** The percentage that a user may take of the memory that other users leave free. */
@@ -30,7 +34,7 @@ export const NO_USER = ''
 const GROWTH_FACTOR = 5
 /** If other users' growth has reached the reserve, this part of what remains is still open to new state. */
 const OPEN_RESERVE_SHARE = 1 / 4
-/** The part of a pool that stays closed to accounts which are above their share because the pool has shrunk. */
+/** The part of a pool, or of its slice, that is closed to accounts which are above their share because it has shrunk. */
 const CLOSED_SHARE = 1 / 20
 
 /** Returns the limits of a pool whose size never changes, and whose callers word their own errors. */
@@ -79,8 +83,7 @@ export class MemoryPool extends ByteAccount {
   }
 
   /** Returns the bytes of which a user who holds `heldBytes` may take its percentage for new state. */
-  availableTo(heldBytes: number): number {
-    const { capacityBytes } = this
+  availableTo(heldBytes: number, capacityBytes: number): number {
     const othersBytes = this.usedBytes - heldBytes
     return Math.max(
       capacityBytes * this.#newStateShare - othersBytes,
@@ -139,11 +142,25 @@ export class MemoryAccount extends ByteAccount {
     return this.#resources?.values() ?? []
   }
 
-  /** The bytes that are left for new state. Negative if the account is over its limit. */
+  /**
+   * The bytes that are left for new state. Negative if the account is over its limit. Shares shrink when other pools
+   * borrow memory, which must not keep a large account from its pool's headroom.
+   */
   get freeBytes(): number {
+    const { capacityBytes, limits } = this.#pool
+    const shareBytes = this.#freeBytesIn(capacityBytes)
+    const baseBytes = limits.shareBaseBytes?.() ?? 0
+    if (baseBytes <= capacityBytes) return shareBytes
+    const openBytes = this.#pool.freeBytes - limits.sliceBytes!() * CLOSED_SHARE
+    return Math.max(shareBytes, Math.min(openBytes, this.#freeBytesIn(baseBytes)))
+  }
+
+  #freeBytesIn(poolBytes: number): number {
     const { usedBytes } = this
     const availableBytes =
-      this.#parent === null ? this.#pool.availableTo(usedBytes) : this.#parent.freeBytes + usedBytes
+      this.#parent === null
+        ? this.#pool.availableTo(usedBytes, poolBytes)
+        : this.#parent.#freeBytesIn(poolBytes) + usedBytes
     return (availableBytes * this.#percent) / 100 - usedBytes
   }
 

@@ -6,7 +6,6 @@ import { KeyedLimit } from '../base/rate/keyed-limit.ts'
 import {
   AMOUNT_MAX,
   createMeter,
-  KEYS_DEFAULT,
   LIMIT_FIELDS,
   type LimitDefinition,
   parseLimitDurationMs,
@@ -17,8 +16,8 @@ import type { LimitResult } from '../base/rate/meter.ts'
 import { SteadyClock } from '../base/rate/steady-clock.ts'
 import { ambiguousZoneError } from '../base/time-zone.ts'
 
-/** Bounds a limiter that has no `keys` setting, because one key of a sliding log can take 8 KB. */
-const DEFAULT_BYTES_MAX = 1024 ** 3
+/** Fewer than in a broker, because no memory budget protects the application. */
+const KEYS_DEFAULT = 100_000
 
 /** An in-process rate limiter. It needs no broker and keeps usage in memory only. */
 export class Limiter {
@@ -31,9 +30,7 @@ export class Limiter {
 
   constructor(definition: LimitDefinition, environment: Environment) {
     const { keys: keysMax = KEYS_DEFAULT } = definition
-    const account = new ByteAccount(
-      definition.keys === undefined ? DEFAULT_BYTES_MAX : Number.POSITIVE_INFINITY,
-    )
+    const account = new ByteAccount(Number.POSITIVE_INFINITY)
     this.#limit = new KeyedLimit(createMeter(definition), {
       keysMax,
       secret: hashSecret(environment.random()),

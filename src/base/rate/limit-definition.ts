@@ -63,7 +63,7 @@ export interface LimitDefinition {
   readonly rounding?: Rounding
   /** For `concurrency`: the duration after which an unreleased slot is freed, such as `30s`. */
   readonly lease?: string
-  /** The maximum number of keys to track. Default: 2,000,000. */
+  /** The maximum number of keys to track. Default: 2,000,000 in a broker, and 100,000 for `createLimiter`. */
   readonly keys?: number
 }
 

@@ -95,7 +95,7 @@ export const serviceOptions = millraceOnly({
   ),
   'service.memory.per.user.percent': int(
     '50',
-    "Percentage that one user may take of a service's memory that other users leave free. Applies only if an authorizer is configured, and includes super users.",
+    "Percentage that one user may take of a service's memory that other users leave free. Applies only if an authorizer is configured, and includes super users. If it is not set, the Redis keyspace uses 75.",
     { min: 1, max: 100, dynamic: true },
   ),
   'service.memory.per.user.overrides': list(

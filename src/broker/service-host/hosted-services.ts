@@ -220,7 +220,7 @@ export class HostedServices implements ServiceHooks {
     this.#warnAboutIgnoredPartitionCounts()
     for (const service of this.#services)
       await this.startService(service, {
-        ...createServiceMemoryConfig(options, metadata),
+        ...createServiceMemoryConfig(options, metadata, service.name),
         totalBytes: () => this.memory.budget.totalBytes,
         fraction: () => this.#fractions().get(service.name)!,
         isShared: () => this.memory.budget.isShared,

@@ -4,16 +4,21 @@ import { dynamicOption } from '../metadata/dynamic-option.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { countReplicas } from '../metadata/planning/service-partitions.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
+import { resolveBrokerOption } from '../options/resolved-option.ts'
 import { parseNumbersByName, SERVICE_WEIGHT_DEFAULT } from '../options/service-options.ts'
 
-/** Returns a live view of the `service.memory.*` limits that are the same for all services. */
+/** The default share of a Redis user. The results of one Celery application can need more than half of the budget. */
+const KEYSPACE_USER_PERCENT = 75
+
+/** Returns a live view of the `service.memory.*` limits that do not depend on the budget. */
 export function createServiceMemoryConfig(
   options: BrokerOptions,
   metadata: MetadataNode,
+  service?: string,
 ): Omit<MemoryConfig, 'totalBytes' | 'fraction'> {
   return {
     storageBytes: dynamicOption('service.storage.bytes', options, metadata),
-    ...createUserShareConfig(options, metadata),
+    ...createUserShareConfig(options, metadata, service),
     resourcePercent: dynamicOption('service.memory.per.resource.percent', options, metadata),
   }
 }
@@ -35,8 +40,15 @@ export function watchFractions(
 export function createUserShareConfig(
   options: BrokerOptions,
   metadata: MetadataNode,
+  service?: string,
 ): Pick<MemoryConfig, 'userPercent' | 'hasOverride'> {
-  const userPercent = dynamicOption('service.memory.per.user.percent', options, metadata)
+  const userPercent = memoize(
+    () => metadata.image.dynamicConfigs,
+    (configs) => {
+      const { value, source } = resolveBrokerOption('service.memory.per.user.percent', options, configs)
+      return source === 'default' && service === 'keyspace' ? KEYSPACE_USER_PERCENT : Number(value)
+    },
+  )
   const overrides = memoize(
     dynamicOption('service.memory.per.user.overrides', options, metadata),
     parseNumbersByName,

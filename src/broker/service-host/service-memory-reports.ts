@@ -2,7 +2,7 @@ import type { Environment } from '../../base/environment.ts'
 import { boundedString, integerInRange, listOf, tupleOf } from '../../base/peer-schemas.ts'
 import { PeriodicTask } from '../../base/timing.ts'
 import { unfencedBrokers } from '../metadata/broker-image.ts'
-import { featureRangeOf, RELEASE_FEATURE } from '../metadata/features.ts'
+import { releaseLevelOf } from '../metadata/features.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { resolveBrokerOption } from '../options/resolved-option.ts'
@@ -54,15 +54,13 @@ export class MemoryReports {
 
   /**
    * Returns the budget of the smallest broker, and whether services borrow from it. They have fixed slices instead if
-   * the operator has set weights, or while a broker of release 0.1, which neither reports nor borrows, is registered.
+   * the operator has set weights, or while a rollback to release 0.1, which neither reports nor borrows, is possible.
    */
   budget(): { readonly totalBytes: number; readonly isShared: boolean } {
     const { options, metadata, serviceMemoryBytes = SERVICE_MEMORY_FIXED_BYTES } = this.#dependencies
     const { brokers, nodeId, dynamicConfigs } = metadata.image
     const resolve = (name: string) => resolveBrokerOption(name, options, dynamicConfigs)
-    const isMixed = [...brokers.values()].some(
-      ({ features }) => featureRangeOf(features, RELEASE_FEATURE)[2] < 2,
-    )
+    const isMixed = releaseLevelOf(metadata.image) < 2
     const hasWeights = resolve('service.memory.weights').source !== 'default'
     // Weights must not give a service less than they did in release 0.1.
     const machineBytes = Math.max(serviceMemoryBytes, hasWeights ? SERVICE_MEMORY_FIXED_BYTES : 0)
@@ -70,7 +68,12 @@ export class MemoryReports {
       resolve('service.memory.bytes').value ?? (isMixed ? SERVICE_MEMORY_FIXED_BYTES : machineBytes)
     for (const id of this.#budgets.keys()) if (!brokers.has(id)) this.#budgets.delete(id)
     this.#budgets.set(nodeId, Math.min(Number(ownBytes), Number.MAX_SAFE_INTEGER))
-    return { totalBytes: Math.min(...this.#budgets.values()), isShared: !isMixed && !hasWeights }
+    // A broker that is down cannot report that its config has changed.
+    const configured = (id: string) => metadata.image.brokerConfigs(id).get('service.memory.bytes')
+    const budgets = [...this.#budgets].map(([id, bytes]) =>
+      Number(configured(`${id}`) ?? configured('') ?? bytes),
+    )
+    return { totalBytes: Math.min(...budgets, Number.MAX_SAFE_INTEGER), isShared: !isMixed && !hasWeights }
   }
 
   noteGrowth(bytes: number): void {

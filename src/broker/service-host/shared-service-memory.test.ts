@@ -3,7 +3,7 @@ import { sumBy } from '../../base/collections.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import type { MemoryAccount } from '../../base/memory-pool.ts'
 import { MemoryBudget } from '../../state-machine/service/memory-budget.ts'
-import { SUPPORTED_FEATURE_RANGES } from '../metadata/features.ts'
+import { RELEASE_FEATURE } from '../metadata/features.ts'
 import { serviceTopic } from '../metadata/internal-topics.ts'
 import { BrokerOptions } from '../options/broker-options.ts'
 import { NO_DYNAMIC_CONFIGS } from '../options/resolved-option.ts'
@@ -19,13 +19,14 @@ const FRACTIONS = new Map(SERVICES.map((name) => [name, 1 / SERVICES.length]))
 /** Brokers that each have a replica of the only partition of the services a, b and c. */
 function createCluster(brokerCount = 1, settings: Record<string, string> = {}) {
   const ids = Array.from({ length: brokerCount }, (_, id) => id)
-  const brokers = new Map(
-    ids.map((id) => [id, { id, epoch: 0, isFenced: false, features: SUPPORTED_FEATURE_RANGES }]),
-  )
+  const brokers = new Map(ids.map((id) => [id, { id, epoch: 0, isFenced: false }]))
   const partitions = [{ index: 0, replicas: ids, voters: [] }]
   const topics = new Map(SERVICES.slice(0, -1).map((name) => [serviceTopic(name), { partitions }]))
   const handlers = new Map<number, (body: unknown, from: number) => unknown>()
   const environment = new ManualEnvironment()
+  const levels = new Map([[RELEASE_FEATURE, 2]])
+  const configs = new Map<string, ReadonlyMap<string, string>>()
+  const brokerConfigs = (id: string) => configs.get(id) ?? new Map<string, string>()
   const network = { isDown: false, requestCount: 0 }
 
   function start(nodeId: number, serviceMemoryBytes = TOTAL, userPercent = 100) {
@@ -44,7 +45,10 @@ function createCluster(brokerCount = 1, settings: Record<string, string> = {}) {
     }
     const memory = new SharedServiceMemory({
       options: BrokerOptions.from(settings),
-      metadata: { image: { nodeId, brokers, topics, dynamicConfigs: NO_DYNAMIC_CONFIGS }, subscribe() {} },
+      metadata: {
+        image: { nodeId, brokers, topics, levels, brokerConfigs, dynamicConfigs: NO_DYNAMIC_CONFIGS },
+        subscribe() {},
+      },
       localTopics: { ageMsOf: () => Number.POSITIVE_INFINITY },
       hosts: new Map(SERVICES.map((name) => [name, hostOf(name)])),
       fractions: () => FRACTIONS,
@@ -81,7 +85,7 @@ function createCluster(brokerCount = 1, settings: Record<string, string> = {}) {
       await new Promise(setImmediate)
     }
   }
-  return { brokers, network, start, tick }
+  return { brokers, levels, configs, network, start, tick }
 }
 
 /** Adds to the accounts in turn until none has memory left, and returns what they hold in total. */
@@ -120,10 +124,40 @@ describe('on one broker', () => {
     const queue = b.resource('queue')
     queue.add(20 * MB)
     a.pools.state.add(a.pools.state.freeBytes)
-    expect(queue.fits(1)).toBe(false)
-    expect(queue.canGrow(MB)).toBe(true)
+    fill(queue)
+    expect(queue.fits(MB / 10)).toBe(false)
+    expect(queue.canGrow(MB / 2)).toBe(true)
     while (queue.canGrow(MB / 10)) queue.add(MB / 10)
     expect(b.pools.state.of('bob').fits(10_000)).toBe(true)
+  })
+
+  it.each([100, 50])(
+    'opens the headroom to a large resource, but not all of it (user share: %i)',
+    (percent) => {
+      const { a, b } = startAlone({}, percent)
+      const limit = b.resource('domain').resource('limit')
+      limit.add(20 * MB)
+      a.pools.state.add(a.pools.state.freeBytes)
+      expect(fill(limit)).toBeGreaterThan(20.5 * MB)
+      expect(
+        b.pools.state
+          .of('bob')
+          .resource('other')
+          .fits(MB / 4),
+      ).toBe(true)
+    },
+  )
+
+  it("does not stop a user's writes while another user fills a different service", () => {
+    const { a, b } = startAlone({}, 50)
+    b.add(30 * MB)
+    fill(a.pools.state.of('bob'))
+    expect(b.fits(5 * MB)).toBe(true)
+  })
+
+  it('lends nothing to fencing tokens, which are never deleted', () => {
+    const { a } = startAlone()
+    expect(fill(a.pools.fences.of('ann'))).toBeLessThan(MB)
   })
 
   it('does not resize buffers when memory is borrowed', () => {
@@ -215,11 +249,25 @@ describe('in a cluster', () => {
     expect(memory.budget.totalBytes).toBe(TOTAL)
   })
 
-  it('keeps the budget and the slices of release 0.1 while a broker runs it', async () => {
-    const { nodes, brokers, tick } = await startThree()
-    brokers.get(2)!.features = [['millrace.version', 1, 1]]
+  it('keeps the budget and the slices of release 0.1 until the upgrade is finalized', async () => {
+    const { nodes, levels, tick } = await startThree()
+    levels.set(RELEASE_FEATURE, 1)
     await tick()
     expect(nodes[0]!.memory.budget).toEqual({ totalBytes: SERVICE_MEMORY_FIXED_BYTES, isShared: false })
+  })
+
+  it('applies a new config of a broker that is down', async () => {
+    const { nodes, configs, tick } = await startThree()
+    nodes[2]!.stop()
+    const budgetAfter = async (id: string, bytes: number) => {
+      configs.set(id, new Map([['service.memory.bytes', `${bytes}`]]))
+      await tick()
+      return nodes[0]!.memory.budget.totalBytes
+    }
+    expect([await budgetAfter('', 3 * TOTAL), await budgetAfter('2', 2 * TOTAL)]).toEqual([
+      3 * TOTAL,
+      2 * TOTAL,
+    ])
   })
 
   it('sends nothing while nothing changes', async () => {

@@ -77,6 +77,8 @@ export class SharedServiceMemory {
   /** Returns the lender for a new instance of a partition's state machine. It needs no cleanup. */
   open(service: string, index: number): MemoryLender {
     const { partitions } = this.#dependencies.hosts.get(service)!
+    const partitionCount =
+      this.#dependencies.metadata.image.topics.get(serviceTopic(service))?.partitions.length ?? 1
     const partition: LedPartition = { claims: [], isLoaded: () => partitions.isLoaded(index), freeBytes: 0 }
     this.#led.set(`${service}:${index}`, partition)
     this.#isStale = true
@@ -96,6 +98,10 @@ export class SharedServiceMemory {
           return Math.floor(claim.grantedBytes + Math.max(0, freeBytes))
         },
         ceilingBytes: () => (this.budget.isShared ? this.#budget.totalBytes : 0),
+        sliceBytes,
+        // Divided between the partitions, so that no user or resource gets more than its share of the budget this way.
+        shareBaseBytes: () =>
+          this.budget.isShared ? (this.#budget.totalBytes * (1 - GUARANTEED_SHARE)) / partitionCount : 0,
         onChange: (usedBytes) => {
           claim.usedBytes = usedBytes
           this.#settle(partition, claim)

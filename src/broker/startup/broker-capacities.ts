@@ -34,8 +34,6 @@ export function* brokerCapacities(
     'http.idempotency.keys.max',
   ]
   yield* serviceCapacities(services)
-  for (const [name, { budget }] of services.hosts)
-    yield [`idempotency keys of ${name}`, budget.receipts.usageRatio, 1, 'service.memory.bytes']
   const connectionsMax = dynamicOption('max.connections', options, metadata)()
   yield ['Kafka connections', descriptors.used('connection'), connectionsMax, 'max.connections']
   for (const kind of ['connection', 'other'] as const)

@@ -24,7 +24,7 @@ export interface MemoryConfig {
 export type MemoryLender = (
   sliceBytes: () => number,
   reservePercent: number,
-) => Required<Pick<PoolLimits, 'capacityBytes' | 'ceilingBytes' | 'onChange'>>
+) => Required<Omit<PoolLimits, 'userPercent' | 'resourcePercent' | 'reject'>>
 
 /**
  * The percentage of a service's memory budget for each auxiliary pool. The service's own state gets the rest.
@@ -126,8 +126,8 @@ export class MemoryBudget {
     const open = (name: PoolName, reservePercent = 0) => {
       const limits = this.#limitsOf(name)
       const loan = lend?.(limits.capacityBytes, reservePercent)
-      // Buffers and caches fill any capacity, so theirs is fixed. What they hold still counts against the budget.
-      const isFixed = name === 'output' || name === 'cache'
+      // Buffers, caches and fencing tokens fill any capacity, so theirs is fixed. They still count against the budget.
+      const isFixed = name === 'output' || name === 'cache' || name === 'fences'
       return new MemoryPool(
         { ...limits, ...(loan && isFixed ? { onChange: loan.onChange } : loan) },
         reservePercent,

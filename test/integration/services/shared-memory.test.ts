@@ -62,6 +62,21 @@ it('warns before the keyspace is full, and keeps the other services working when
   expect(await health()).not.toContain('service.memory')
 })
 
+it.each([
+  [{}, 75, 0.58],
+  [{ 'service.memory.per.user.percent': '50' }, 50, 0.38],
+])('gives the only Redis user of a broker with ACLs its share: %j', async (settings, percent, shareMin) => {
+  const { redis } = await start({
+    'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    'super.users': 'User:ANONYMOUS',
+    ...settings,
+  })
+  const { share, reply } = await store(redis)
+  expect(reply).toContain(`service.memory.per.user.percent=${percent}`)
+  expect(share).toBeGreaterThan(shareMin)
+  expect(share).toBeLessThan(shareMin + 0.08)
+})
+
 it("warns about a resource's share of the disk space", async () => {
   const { http, health } = await start({ 'service.storage.bytes': '2000000' })
   await http('PUT', 'queues/mail', {})

@@ -11,6 +11,11 @@ const SUCCESS_BYTES = 175
 const FAILURE_BYTES = 1_000
 const RESULT_EXPIRES_S = '86400'
 const PIPELINE_LENGTH = 2_000
+/** With an authorizer, the results must fit in the share of one user. */
+const ONE_USER = {
+  'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+  'super.users': 'User:ANONYMOUS',
+}
 
 function keyOf(task: number): string {
   return `celery-task-meta-3f2b8c1e-7a4d-4e59-9b60-${task.toString(16).padStart(12, '0')}`
@@ -23,7 +28,7 @@ function resultOf(task: number): string {
 }
 
 async function start(dataDirectory: string) {
-  const { broker, respPort, scrape } = await startCapacityBroker({}, dataDirectory)
+  const { broker, respPort, scrape } = await startCapacityBroker(ONE_USER, dataDirectory)
   const redis = await RespSocket.open('127.0.0.1', respPort, 120_000)
   onTestFinished(() => redis.close())
   return {

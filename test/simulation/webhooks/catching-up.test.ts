@@ -88,6 +88,24 @@ describe('webhooks that were paused at different offsets', () => {
     expect(tenants.received).toEqual(tenants.sent)
   })
 
+  it('leave room for the backlogs of others while they are paused', async () => {
+    const tenants = await new Tenants().start({ cache: new MemoryPool(fixedLimits(4_000)) })
+    await tenants.pauseInTurn()
+    expect(tenants.fixture.leader.machine.store.memory.cache.usedBytes).toBeLessThan(1_100)
+  })
+
+  it('do not read a page twice while the cache is full', async () => {
+    const cache = new MemoryPool(fixedLimits(1_000_000))
+    cache.add(600_000)
+    const tenants = await new Tenants().start({ cache })
+    await tenants.pauseInTurn()
+    const [id] = IDS as [string]
+    tenants.fixture.topics.readCount = 0
+    await tenants.resume([id], 0)
+    expect(tenants.received.get(id)).toEqual(tenants.sent.get(id))
+    expect(tenants.fixture.topics.readCount).toBeLessThan(1.2 * tenants.eventCount)
+  })
+
   it('free their backlogs when they are deleted', async () => {
     const tenants = await new Tenants().start()
     const { leader } = tenants.fixture

@@ -123,7 +123,7 @@ export interface TopicIncrements {
 }
 
 /** The estimated memory of a counter, excluding its name. */
-const COUNTER_BYTES = 96
+const COUNTER_BYTES = 108
 
 /** Returns the estimated memory of a counter in bytes. */
 export function counterBytes(name: string): number {

@@ -41,6 +41,11 @@ export class AttemptIndex {
   readonly #rows = new SortedRows(KEY.byteLength, ROW_BYTES)
   memoryBytes = 0
   diskBytes = 0
+  readonly #onResize: (jobNumber: number, bytes: number) => void
+
+  constructor(onResize: (jobNumber: number, bytes: number) => void) {
+    this.#onResize = onResize
+  }
 
   get(key: number): AttemptValue | undefined {
     return this.#rows.get(rowKey(key), decodeRow)
@@ -65,6 +70,7 @@ export class AttemptIndex {
       this.#rows.set(rows, at)
       this.memoryBytes += VALUE_MEMORY_BYTES
       this.diskBytes += bytes
+      this.#onResize(jobNumberOfKey(key), bytes)
     }
   }
 
@@ -76,6 +82,7 @@ export class AttemptIndex {
     this.#rows.delete(rowKey(key))
     this.memoryBytes -= VALUE_MEMORY_BYTES
     this.diskBytes -= bytes
+    this.#onResize(jobNumberOfKey(key), -bytes)
   }
 }
 

@@ -77,7 +77,9 @@ interface Lane {
  * leave it, so it serves as the priority queue, the delay timers and the retention list.
  */
 export class JobTable {
-  readonly attempts = new AttemptIndex()
+  readonly attempts = new AttemptIndex((number, bytes) => {
+    if (this.stageOf(number) === 'completed') this.completedDiskBytes += bytes
+  })
   readonly dependencies = new DependencyIndex()
   readonly groups = new JobGroups()
   readonly names = new TextTable<JobName>(() => ({
@@ -101,6 +103,8 @@ export class JobTable {
   scheduledCount = 0
   /** The number of unfinished jobs by `exclusiveScheduleOf`. */
   readonly busySchedules = new Map<number, number>()
+  /** The part of `diskBytes` that the completed jobs take. */
+  completedDiskBytes = 0
   #rowBytes = 0
   #payloadBytes = 0
   #unattemptedCount = 0
@@ -348,6 +352,9 @@ export class JobTable {
     if (job.retryId > 0) this.retries.get(job.retryId).rowCount += sign
     this.#rowBytes += sign * (job.hash === null ? JOB_BYTES : JOB_BYTES + HASH_BYTES)
     this.#payloadBytes += sign * job.payloadBytes
+    if (job.stage === 'completed')
+      this.completedDiskBytes +=
+        sign * (job.payloadBytes + sumBy(this.attempts.of(job.number), ({ bytes }) => bytes))
     if (job.sequence === 0) this.#unattemptedCount += isFinished(job) ? 0 : sign
     else if (!isFinished(job) || STATE_OF_STAGE[job.stage] === 'failed') this.#unsuccessfulCount += sign
     this.groups.tally(job, sign)

@@ -520,6 +520,27 @@ it.each([
   expect(counts().completed).toBeGreaterThan(10)
 })
 
+it('keeps small completed jobs when waiting jobs fill the disk space', () => {
+  startQueue(limitedMemory(1_000_000))
+  for (let count = 0; count < 30; count++) {
+    enqueue({})
+    report('complete', take())
+  }
+  for (let count = 0; count < 16; count++) enqueue({ payload: '1'.repeat(50_000) })
+  fixture.pass(MINUTE)
+  expect(counts()).toMatchObject({ completed: 30, waiting: 16 })
+})
+
+it('removes large completed jobs to accept new ones, although most jobs are delayed', () => {
+  startQueue(limitedMemory(1_000_000))
+  for (let count = 0; count < 40; count++) enqueue({ delayMs: 1_000 * MINUTE })
+  for (let count = 0; count < 30; count++) {
+    expect(fixture.execute(enqueueCommand({ payload: '1'.repeat(50_000) })).kind).toBe('enqueued')
+    report('complete', take())
+    fixture.pass(MINUTE)
+  }
+})
+
 describe('a job', () => {
   it('can be cancelled while unfinished, and retried afterwards', () => {
     const ids = enqueue({}, {}, { delayMs: MINUTE })

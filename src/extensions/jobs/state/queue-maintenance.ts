@@ -238,17 +238,16 @@ function planSweep(
 }
 
 /**
- * Returns how many completed jobs must expire early, because they are the majority of a queue that would soon reject
+ * Returns how many completed jobs must expire early, because they take most of a queue that would soon reject
  * new jobs. A retention that the user has set always applies. So does the default while the disk has no space at all,
  * because removing jobs would not help.
  */
 function earlyExpiryCount(store: QueueStore, { jobs, stored }: Queue, stage: Job['stage']): number {
-  const count = jobs.count(stage)
   const isDefault = (stored.settings.retention_jobs ?? stored.settings.retention_ms) === undefined
-  if (stage !== 'completed' || !isDefault || count <= jobs.size / 2) return 0
+  if (stage !== 'completed' || !isDefault || jobs.completedDiskBytes <= jobs.diskBytes / 2) return 0
   const { usedBytes, freeBytes } = store.diskOf(stored)
   const spaceBytes = usedBytes + freeBytes
-  return spaceBytes > 0 && usedBytes > spaceBytes * HISTORY_USAGE_MAX ? Math.ceil(count / 100) : 0
+  return spaceBytes > 0 && usedBytes > spaceBytes * HISTORY_USAGE_MAX ? Math.ceil(jobs.count(stage) / 100) : 0
 }
 
 /** Returns whether a queue's oldest expired jobs must make way for new jobs, of this queue or of another. */

@@ -37,9 +37,10 @@ function limiter(rule: Partial<LimitRule>, memory = new MemoryPool()) {
       nowMs += ms
       while (run({ kind: 'flush', domain: '' }).timers?.[0]?.delayMs === 5);
     },
-    restart(nextMemory: MemoryPool) {
+    checkpoint: () => [...machine.checkpoint()].filter((event) => event != null),
+    restart(nextMemory: MemoryPool, events: readonly LimiterEvent[] = log) {
       machine = new LimiterMachine(nextMemory)
-      for (const event of log) machine.apply(event)
+      for (const event of events) machine.apply(event)
     },
     warnings: () => [...machine.healthWarnings(nowMs)].flatMap((warning) => warning?.condition.kind ?? []),
   }
@@ -91,6 +92,17 @@ it('returns the memory of a burst once its keys are idle', () => {
   pass(HOUR)
   expect(memory.usedBytes).toBeLessThan(50_000)
   expect(run({ kind: 'flush', domain: '' }).timers).toEqual([])
+})
+
+it('restores every key of a trimmed table without any free memory', () => {
+  const { check, pass, restart, checkpoint } = limiter({ algorithm: 'token_bucket' })
+  const blocked = keysOf('blocked', 8_000)
+  check(keysOf('idle', 24_000))
+  check(blocked, 5)
+  pass(0)
+  pass(HOUR / 4)
+  restart(limitedMemory(1_000).state, checkpoint())
+  expect(check(blocked, 2)).toBe(0)
 })
 
 it('stores the reset of a key before it reuses its slot', () => {

@@ -1,7 +1,10 @@
 import type { KeyedLimit } from '../../../base/rate/keyed-limit.ts'
-import type { ResourceCondition, ResourceWarning } from '../../../model/broker/health-report.ts'
+import {
+  CAPACITY_WARNING_USAGE,
+  type ResourceCondition,
+  type ResourceWarning,
+} from '../../../model/broker/health-report.ts'
 
-const FULLNESS_WARNED = 0.8
 const EVICTION_WARNING_MS = 15 * 60_000
 /** A smaller table keeps its idle keys until new keys replace them. */
 const TRIMMED_KEYS_MIN = 500
@@ -28,12 +31,12 @@ const KEYS_HIGH: ResourceCondition = {
 /** Returns the health warning about the keys of a limit in the domain `name`, or null. */
 export function capacityWarning(name: string, usage: KeyedLimit, nowMs: number): ResourceWarning | null {
   if (nowMs - usage.evictions.lastMs < EVICTION_WARNING_MS) return { condition: KEYS_EVICTED, name }
-  return usage.fullness >= FULLNESS_WARNED ? { condition: KEYS_HIGH, name } : null
+  return usage.fullness >= CAPACITY_WARNING_USAGE ? { condition: KEYS_HIGH, name } : null
 }
 
 /** Returns whether a limit's idle keys could hold much memory, or cause a warning. */
 export function isWorthTrimming(usage: KeyedLimit): boolean {
-  return usage.keyCount >= TRIMMED_KEYS_MIN || usage.fullness >= FULLNESS_WARNED
+  return usage.keyCount >= TRIMMED_KEYS_MIN || usage.fullness >= CAPACITY_WARNING_USAGE
 }
 
 /** Frees the memory of some of a limit's idle keys, so that other limits and services can use it. */

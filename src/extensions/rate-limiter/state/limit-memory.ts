@@ -13,6 +13,9 @@ const LIMIT_BYTES = 2_500
  */
 const FIRST_ROWS_BYTES_PER_CELL = 64
 
+/** A replay grows a table in steps of 25%, so the same keys can take more memory than in the table that wrote them. */
+const REPLAY_FACTOR = 1.3
+
 /** Estimates the memory use of a limit without keys. */
 function limitBytes(rule: LimitRule, owner: Owner | undefined): number {
   const tableBytes = FIRST_ROWS_BYTES_PER_CELL * createRuleMeter(rule).width
@@ -26,10 +29,10 @@ function limitBytes(rule: LimitRule, owner: Owner | undefined): number {
  */
 export class LimitMemory extends ByteAccount {
   /**
-   * While usage is restored from the log: the limit's memory use when that usage was written. That much fits
-   * regardless of the quota, which depends on the load order.
+   * While usage is restored from the log: the limit's memory use when that usage was written. About that much
+   * fits regardless of the quota, which depends on the load order.
    */
-  restoredBytes: number | undefined
+  restoredBytes = 0
   /** Whether the keys are being copied to a new table, which temporarily needs more memory. */
   isConverting: () => boolean = () => false
   readonly #pool: MemoryPool
@@ -83,8 +86,7 @@ export class LimitMemory extends ByteAccount {
   }
 
   override fits(bytes: number): boolean {
-    const totalBytes = this.usedBytes + bytes
-    if (totalBytes <= Math.max(PREPAID_BYTES, this.restoredBytes ?? 0)) return true
+    if (this.usedBytes + bytes <= Math.max(PREPAID_BYTES, REPLAY_FACTOR * this.restoredBytes)) return true
     // A conversion briefly holds two copies of the keys, which can exceed the share of one limit.
     if (this.isConverting()) return this.#pool.of(this.#share.user).canGrow(bytes)
     return this.#share.rejection(bytes) === null
@@ -92,7 +94,8 @@ export class LimitMemory extends ByteAccount {
 
   /** Like `fits`, but may use the reserve, so that a limit that is full of keys can still block one. */
   canGrow(bytes: number): boolean {
-    return this.usedBytes + bytes <= (this.restoredBytes ?? PREPAID_BYTES) || this.#share.canGrow(bytes)
+    const grantedBytes = Math.max(PREPAID_BYTES, REPLAY_FACTOR * this.restoredBytes)
+    return this.usedBytes + bytes <= grantedBytes || this.#share.canGrow(bytes)
   }
 
   override add(bytes: number): void {

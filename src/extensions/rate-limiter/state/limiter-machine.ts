@@ -510,9 +510,9 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
         return
       case 'usage':
         if (limit === undefined) return
-        limit.memory.restoredBytes = event.bytes
+        limit.memory.restoredBytes = event.bytes ?? 0
         for (const row of event.rows) limit.restore(row, event.atMs)
-        limit.memory.restoredBytes = undefined
+        limit.memory.restoredBytes = 0
         return
       case 'deleted':
         if (limit === undefined) return

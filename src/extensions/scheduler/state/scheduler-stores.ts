@@ -44,8 +44,8 @@ export class SchedulerStores {
   }
 
   /**
-   * Drops the history of the schedules of one owner until `bytes` fit. That needs no event, because no decision
-   * relies on history, and the topic `__runs` has all of it.
+   * Drops the history of the schedules of one owner until `bytes` fit. That needs no event, because `__runs` has all
+   * of it. A new leader may drop more than the last one did, and `job retry` does not reopen a dropped run.
    */
   makeRoom(owned: NamedSchedule, bytes: number, dropsMax = DROPS_PER_REQUEST_MAX): void {
     for (let count = 0; count < dropsMax; count++) {

@@ -90,7 +90,8 @@ export class BacklogIndex {
     const backlog = this.track(progress)
     const { offsets } = backlog
     cache.add(-OFFSET_BYTES * offsets.splice(0, offsets.findLastIndex((one) => one < position) + 1).length)
-    if (backlog.endOffset === position) await this.#extensions.run(() => this.#extend(backlog, headOffset))
+    if (backlog.endOffset === position && this.#hasRoom(progress))
+      await this.#extensions.run(() => this.#extend(backlog, headOffset))
     if (backlog.endOffset === position || this.#backlogs.get(progress) !== backlog)
       return this.read('longPoll', position, readers)
     const wanted = offsets.slice(0, OFFSETS_PER_READ_MAX)
@@ -134,6 +135,12 @@ export class BacklogIndex {
     return page
   }
 
+  /** Offsets leave half of the cache to the requests in flight. A pause may never end, so it gets only a quarter. */
+  #hasRoom({ dispatcher }: PartitionProgress): boolean {
+    const { usedBytes, capacityBytes } = this.#dependencies.cache
+    return usedBytes <= capacityBytes / (dispatcher.webhook.pause === null ? 2 : 4)
+  }
+
   *#add(page: SourcePage, growing: ReadonlyMap<PartitionProgress, Backlog>): Steps<void> {
     const { cache, keyring } = this.#dependencies
     for (const stored of page.records) {
@@ -144,8 +151,7 @@ export class BacklogIndex {
       }
       for (const progress of this.#subscriptions.recipientsOf(record, isWaiting)) {
         const backlog = growing.get(progress)!
-        // Like waiting records, offsets leave half of the cache to the requests in flight.
-        backlog.isSealed = backlog.offsets.length === BACKLOG_OFFSETS_MAX || cache.usedBytes > cache.freeBytes
+        backlog.isSealed = backlog.offsets.length === BACKLOG_OFFSETS_MAX || !this.#hasRoom(progress)
         backlog.endOffset = backlog.isSealed ? record.offset : record.offset + 1
         if (backlog.isSealed) continue
         backlog.offsets.push(record.offset)

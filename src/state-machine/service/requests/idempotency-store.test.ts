@@ -196,6 +196,16 @@ test('a slot keeps all replies of its latest request, even if an earlier request
   expect(submitBoth()).toEqual([1, 2])
 })
 
+test('retires idle slots before it borrows more memory', () => {
+  const memory = limitedMemory(1_000_000)
+  memory.responses.limits.sliceBytes = () => 1_000
+  const { submit } = createFixture([], memory)
+  for (let slot = 0; slot < 10; slot++) submit(`millrace-slot:${slot}:1`)
+  expect(submit('millrace-slot:0:1')).toBe(1)
+  submit('millrace-slot:new:1', 'now', DAY_MS / 2)
+  expect(submit('millrace-slot:0:1', 'now', DAY_MS / 2)).toEqual({ idempotencyError: 'response-lost' })
+})
+
 test('evicts only idle slots, and only when memory is short', () => {
   const { submit } = createFixture([], limitedMemory(50_000))
   expect([submit('plain'), submit('millrace-slot:0:1')]).toEqual([1, 2])

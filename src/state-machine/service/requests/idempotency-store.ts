@@ -185,9 +185,11 @@ export class IdempotencyStore<Reply> {
     return sequence === retiredSequence ? 'response-lost' : 'superseded'
   }
 
-  /** Returns null if another reply fits, if necessary after retiring idle slots. Otherwise returns the limit. */
+  /** Returns null if another reply fits, or else the limit. Retires idle slots if memory is short or borrowed. */
   #checkMemory(userKey: UserIdempotencyKey, nowMs: number): string | null {
-    if (this.#memoryOf(userKey).fits(OVERHEAD_BYTES)) return null
+    const { usedBytes, limits } = this.#memory
+    const isBorrowing = usedBytes > (limits.sliceBytes?.() ?? usedBytes)
+    if (!isBorrowing && this.#memoryOf(userKey).fits(OVERHEAD_BYTES)) return null
     this.#retireIdleSlots(userKey.user, nowMs)
     if (!this.#memoryOf(userKey).fits(OVERHEAD_BYTES)) this.#trimRetiredSlots(userKey.user, nowMs)
     return this.#memoryOf(userKey).rejection(OVERHEAD_BYTES)
