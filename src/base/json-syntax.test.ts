@@ -55,6 +55,11 @@ it('accepts any depth, and rejects invalid UTF-8', () => {
   expect(isJson(Buffer.from([0x22, 0xff, 0x22]))).toBe(false)
 })
 
+it('stops scanning a raw field that nests without end', () => {
+  const text = `{"payload":${'['.repeat(1_000_001)}${']'.repeat(1_000_001)}}`
+  expect(() => void parseEnvelope(text)).toThrow('invalid JSON')
+})
+
 it.each([
   ['9007199254740993', 0],
   ['[1.0, [ ], "é\\u00e9]"]', 2],

@@ -125,6 +125,8 @@ const ENVELOPE_DEPTH_MAX = 8
 const ENVELOPE_VALUES_MAX = 16_000
 const ENVELOPE_KEYS_MAX = 1_000
 const ENVELOPE_BYTES_MAX = 1024 * 1024
+/** Bounds the stack of a raw field's scan. Routes have lower limits, with clearer errors. */
+const RAW_DEPTH_MAX = 1_000_000
 const PLAIN_KEYS_MAX = 12
 /** The stack of `scanValue`, which is reused unless a value is nested more deeply or its scan pauses. */
 const OPENERS = new Int32Array(16)
@@ -161,7 +163,7 @@ export function* parseJsonEnvelopeInSteps(bytes: Buffer, rawFields: readonly str
   }
   function* raw(): Steps<RawJson> {
     const start = skipWhitespace(bytes, at)
-    const { end, depth } = (yield* scanValue(bytes, start)) ?? fail()
+    const { end, depth } = (yield* scanValue(bytes, start, RAW_DEPTH_MAX)) ?? fail()
     at = end
     rawBytes += end - start
     if (at > pauseAt) {
@@ -235,18 +237,17 @@ function isQuoted(bytes: Buffer, start: number, text: string): boolean {
 }
 
 function scanDocument(bytes: Buffer, depthMax: number, ends?: Int32Array): boolean {
-  const value = runSteps(scanValue(bytes, 0, ends))
-  if (value === null || value.depth > depthMax) return false
-  return skipWhitespace(bytes, value.end) === bytes.length && isUtf8(bytes)
+  const value = runSteps(scanValue(bytes, 0, depthMax, ends))
+  return value !== null && skipWhitespace(bytes, value.end) === bytes.length && isUtf8(bytes)
 }
 
 /**
- * Returns the end and nesting depth of the JSON value that starts at `from`, or null if it is invalid. Stores
- * the end of each array and object in `ends`, at the position of its opening bracket.
+ * Returns the end and nesting depth of the JSON value that starts at `from`, or null if it is invalid or too deep.
+ * Stores the end of each array and object in `ends`, at the position of its opening bracket.
  */
-function* scanValue(bytes: Buffer, from: number, ends?: Int32Array): Steps<Scan | null> {
+function* scanValue(bytes: Buffer, from: number, depthMax: number, ends?: Int32Array): Steps<Scan | null> {
   const scan: Scan = { end: from, depth: 0, openers: OPENERS, openCount: 0, next: 'value', isInString: false }
-  while (scanStep(bytes, scan, ends)) {
+  while (scanStep(bytes, scan, ends) && scan.depth <= depthMax) {
     if (scan.next === 'end') return scan
     if (scan.openers === OPENERS) scan.openers = doubled(OPENERS)
     yield

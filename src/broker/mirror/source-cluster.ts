@@ -6,11 +6,12 @@ import { formatAddress, parseAddress } from '../../kafka-client/connection/addre
 import type { ClientSecurity } from '../../kafka-client/connection/client-security.ts'
 import type { ResponseLimits } from '../../kafka-client/connection/connection.ts'
 import { openNegotiated } from '../../kafka-client/connection/version-negotiation.ts'
+import { SERVICE_MESSAGE_BYTES_MAX } from '../../model/broker/large-values.ts'
 import { LINK_CLIENT_ID_PREFIX, type Link, linkSecretContext } from '../../model/broker/link.ts'
 import type { Keyring } from '../../model/security/keyring.ts'
 
-/** The limits on a response that has an entry for each partition. Decoding the maximum takes about 30 ms. */
-const LARGE_RESPONSE = { bytesMax: 64 * 1024 * 1024, elementsMax: 500_000 }
+/** The limits on a response that has an entry for each partition, or the largest dead letter. Decoding takes up to 30 ms. */
+const LARGE_RESPONSE = { bytesMax: SERVICE_MESSAGE_BYTES_MAX, elementsMax: 500_000 }
 const LOGIN_RESPONSE = { bytesMax: 256 * 1024, elementsMax: 1_000 }
 /** Allows the maximum number of ACLs, each on its own resource. */
 const OTHER_RESPONSE = { bytesMax: 16 * 1024 * 1024, elementsMax: 110_000 }

@@ -75,7 +75,7 @@ export const gatewayOptions = {
     ),
     'endpoint.request.memory.max.bytes': int(
       '67108864',
-      'Maximum memory for requests in progress and unsent responses on each of the HTTP, Redis and gRPC listeners, in bytes. One user can use half of it, and can always use 1/32 of it. At least 4 times http.request.max.bytes is used. HTTP bodies with large job payloads or results have the same amount again.',
+      'Maximum memory for requests in progress and unsent responses on each of the HTTP, Redis and gRPC listeners, in bytes. One user can use half of it, and can always use 1/32 of it. At least 4 times http.request.max.bytes is used. HTTP bodies with large job payloads or results have the same amount again. Unless this is below the default, the Redis listener raises it to 12 times its largest command or reply.',
       { min: 1_048_576, scope: 'broker' },
     ),
     'http.request.max.bytes': int('1048576', 'Maximum size of an HTTP request body, in bytes.', { min: 0 }),

@@ -110,7 +110,7 @@ export const serviceOptions = millraceOnly({
   ),
   'service.value.bytes.max': int(
     String(VALUE_BYTES_DEFAULT),
-    "Maximum size of a job's payload, a job's result or a Redis value, in bytes. The size limits of the requests that carry them follow from it. Stored values stay readable if you lower it.",
+    "Maximum size of a job's payload, a job's result or a Redis value, in bytes. The size limits of the requests that carry them follow from it. If you lower it, stored jobs stay readable, but a larger Redis value may be readable only by a command that returns it alone, such as GET outside a transaction.",
     { min: 1_048_576, max: VALUE_BYTES_CEILING, dynamic: true },
   ),
   'time.zone.data.dir': string(

@@ -419,7 +419,11 @@ async function handle(
   }
   let body: HttpResponse['body'] = ''
   try {
-    const result = await invokeRoute(route, request, reply, options)
+    // The reservation of a large body has ended if its client has disconnected.
+    if (exchange.largeReservation && response.destroyed) throw new ProblemError(memoryLimitResponse())
+    const handling = invokeRoute(route, request, reply, options)
+    if (exchange.largeReservation) exchange.handling = handling
+    const result = await handling
     body = result.body
     if (typeof body === 'object' && 'pipe' in body) exchange.isTimed = false
     const bytes = typeof body === 'string' ? body.length : 0

@@ -48,6 +48,8 @@ export interface HttpExchange {
   rawBody?: Buffer | string
   /** See `reserveLargeBody`. Once this is set, the bytes of the body are not charged as request memory. */
   largeReservation?: Promise<boolean>
+  /** The work of the route on a large body, which keeps that body even if the client disconnects. */
+  handling?: Promise<unknown>
   /** False if the request exceeded the memory limit. Its body is then discarded. */
   readonly isAdmitted: boolean
   /** The monotonic time at which the headers were parsed. */
@@ -213,6 +215,9 @@ export class HttpConnection {
       if (piece !== null && exchange.readAheadBytes !== null) exchange.readAheadBytes += piece.length
       if (receivedBytes > SMALL_BODY_BYTES_MAX && !exchange.largeReservation)
         this.#reserveChunkedBody(exchange)
+      // Fastify's own limit is the highest possible one. It rejects the body once this property exceeds it.
+      if (receivedBytes > SMALL_BODY_BYTES_MAX + (exchange.route?.valueLimit?.().bytes ?? Infinity))
+        Object.assign(request, { receivedEncodedLength: Infinity })
       const bodyBytes = exchange.largeReservation ? 0 : receivedBytes - (exchange.readAheadBytes ?? 0)
       const totalBytes = Math.max(bodyBytes, pieceBytes)
       if (!this.#chargeBody(exchange, totalBytes)) this.#abort(MEMORY_LIMIT_NAME)

@@ -7,6 +7,7 @@ interface Exchange {
   readonly connection: { readonly slot: ClientSlot }
   readonly response: ServerResponse
   largeReservation?: Promise<boolean>
+  handling?: Promise<unknown>
 }
 
 /** The size of a request body without its large values. A larger body needs `reserveLargeBody`. */
@@ -17,8 +18,8 @@ const WAIT_MS_MAX = 10_000
 const HOLD_MS_MAX = 60_000
 
 /**
- * Waits for the memory of a large request or response, and holds it until the response has been sent. Resolves to
- * false if the wait is too long or the client disconnects.
+ * Waits for the memory of a large request or response, and holds it until the response has closed and the route has
+ * ended. Resolves to false if the wait is too long or the client disconnects.
  *
  * Large bodies have their own budgets, so they leave the request memory to small requests such as lease renewals.
  * An exchange reserves only once, because two that each waited for more would block each other.
@@ -28,11 +29,11 @@ export function reserveLargeBody(exchange: Exchange, bytes: number): Promise<boo
   return exchange.largeReservation
 }
 
-async function reserve({ connection: { slot }, response }: Exchange, bytes: number): Promise<boolean> {
+async function reserve(exchange: Exchange, bytes: number): Promise<boolean> {
+  const { response } = exchange
+  const { slot } = exchange.connection
   const { account, endpoint } = slot
   const { environment } = endpoint.admission
-  // A user can always transfer two bodies at a time, whatever their size.
-  const share = Math.min(bytes, Math.floor(account.largeBodies.capacityBytes / 2))
   const acquire = (budget: ByteBudget) =>
     new Promise<boolean>((resolve) => {
       if (response.destroyed) return resolve(false)
@@ -44,12 +45,13 @@ async function reserve({ connection: { slot }, response }: Exchange, bytes: numb
       const end = () => {
         timer.cancel()
         response.off('close', end)
-        if (!budget.cancel(onGranted)) budget.release(share)
+        const release = () => budget.release(bytes)
+        if (!budget.cancel(onGranted)) void Promise.allSettled([exchange.handling]).then(release)
         resolve(false)
       }
       let timer = environment.setTimer(WAIT_MS_MAX, end)
       response.on('close', end)
-      if (budget.acquire(share, onGranted)) onGranted()
+      if (budget.acquire(bytes, onGranted)) onGranted()
     })
   const isReserved = (await acquire(account.largeBodies)) && (await acquire(endpoint.largeBodies))
   if (!isReserved && !response.destroyed) slot.recordRejection(MEMORY_LIMIT_NAME)

@@ -44,8 +44,8 @@ const BLOCKED_INPUT_BYTES_MAX = 8 * 1024 * 1024
 /** The input that is buffered behind a blocking command, even if request memory is short. */
 const WATCHED_INPUT_BYTES_MIN = 16 * 1024
 const LONG_PIPELINE_BYTES = 1024 * 1024
-/** A user's request memory holds `count` commands or replies of more than `bytesMin`. */
-const LARGE_VALUE = { bytesMin: 8 * 1024 * 1024, count: 6 }
+/** A user's request memory grows to hold `count` commands or replies, unless it was set below the default. */
+const LARGE_VALUE = { defaultBytes: 32 * 1024 * 1024, count: 6 }
 /** A large command starts only if this multiple of its size is free. */
 const LARGE_COMMAND_FACTOR = 4
 /** Space for what follows a large argument in the same read. */
@@ -637,7 +637,8 @@ export class RespConnection implements RespClient, DirectReader {
 
   /** Lets the request memory follow `service.value.bytes.max`, but only for users of large values. */
   #allowLarge(bytes: number): void {
-    if (bytes > LARGE_VALUE.bytesMin) this.#slot.account.memory.raiseCapacity(LARGE_VALUE.count * bytes)
+    const { memory } = this.#slot.account
+    if (memory.capacityBytes >= LARGE_VALUE.defaultBytes) memory.raiseCapacity(LARGE_VALUE.count * bytes)
   }
 
   get #canBufferInput(): boolean {

@@ -3,10 +3,11 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { NO_LISTENER_AUTH } from '../../../test/support/fakes/fake-access-control.ts'
 import { deferred, settled, until } from '../../../test/support/runtime/wait.ts'
 import { DescriptorBudget } from '../../base/descriptor-budget.ts'
-import { ManualEnvironment } from '../../base/environment.ts'
+import { ManualEnvironment, systemEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
 import type { RespCommand } from '../../endpoint/resp-command.ts'
 import type { Reply } from '../../endpoint/resp-reply.ts'
+import { AdmissionControl } from '../admission/admission-control.ts'
 import { RespListener } from './resp-listener.ts'
 
 const cleanups: (() => unknown)[] = []
@@ -43,6 +44,7 @@ class RawClient {
 }
 
 interface ListenerLimits {
+  readonly admission?: AdmissionControl
   readonly descriptors?: DescriptorBudget
   readonly connectionsMax?: number
   readonly pendingCommandsMax?: number
@@ -87,6 +89,20 @@ describe('RESP connection', () => {
     pending[0]!.respond(['first', null])
     await until(() => connection.received.endsWith('end\r\n'))
     expect(connection.received).toBe('*2\r\n$5\r\nfirst\r\n$-1\r\n+PONG\r\n$6\r\nsecond\r\n$3\r\nend\r\n')
+  })
+
+  it.each([
+    [64, 7, 84],
+    [40, 9, 40],
+  ])('with %i MiB of request memory, has after a reply of %i MiB %i MiB', async (before, size, after) => {
+    const limits = { 'endpoint.request.memory.max.bytes': before * 2 ** 20 }
+    const admission = new AdmissionControl(systemEnvironment, limits)
+    const { pending, client } = await startListener({ admission })
+    client().socket.write('SLOW a\r\n')
+    await until(() => pending.length === 1)
+    pending[0]!.respond('x'.repeat(size * 2 ** 20))
+    await settled()
+    expect(Math.round(admission.endpoints[0]!.memory.capacityBytes / 2 ** 20)).toBe(after)
   })
 
   it('discards an oversized command without running its content, and stays open', async () => {

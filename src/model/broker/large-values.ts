@@ -5,7 +5,7 @@ export const VALUE_BYTES_CEILING = 64 * 1024 * 1024
 
 /**
  * The limit of a batch in a service's log, and of a command or reply between brokers. Only new values are checked
- * against `service.value.bytes.max`, so stored ones stay usable if an operator lowers it.
+ * against `service.value.bytes.max`, so stored ones still replicate if an operator lowers it.
  */
 export const SERVICE_MESSAGE_BYTES_MAX = VALUE_BYTES_CEILING + 32 * 1024 * 1024
 

@@ -139,6 +139,22 @@ def test_chords_and_chains_continue_after_the_old_workers_have_stopped(shop, red
     assert shop.app.AsyncResult(chained.id).get(60) == b"\xff"
 
 
+def test_it_copies_the_parts_of_a_large_chord(shop, redis):
+    parts = [str(number).encode() for number in range(17_000)]
+    ordered, plain, members = (f"celery-taskset-meta-{shop.prefix}{kind}" for kind in "jls")
+    redis.zadd(ordered, {part: int(part) for part in parts})
+    redis.rpush(plain, *parts)
+    redis.sadd(members, *parts)
+    redis.expire(ordered, DAY)
+
+    code, output = move(shop, URL, *RESULTS)
+
+    assert code == 0, output
+    new = shop.app.backend.client
+    assert new.zrange(ordered, 0, -1) == new.lrange(plain, 0, -1) == parts
+    assert (new.scard(members), 0 < new.ttl(ordered) <= DAY) == (len(parts), True)
+
+
 def test_it_reports_the_tasks_that_it_leaves(shop, redis):
     send = create_app(on_redis()).tasks["echo"].apply_async
     send(countdown=400 * DAY)

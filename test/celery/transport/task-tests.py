@@ -280,6 +280,18 @@ def test_purge_count_and_the_priority_order_of_redis(shop):
     assert shop.jobs()[1].payload["headers"]["id"] == due.id
 
 
+def test_large_tasks_are_listed_revoked_and_spared_by_purge(shop):
+    large = "x" * 600_000
+    due, delayed = (shop.send("echo", large, countdown=countdown) for countdown in (-1, DAY))
+    plain = shop.send("echo", large)
+
+    listed = shop.app.connection().channel().client.lrange("celery", 0, -1)
+    assert {json.loads(text)["headers"]["id"] for text in listed} == {due.id, plain.id}
+    assert shop.app.control.purge() == 1
+    delayed.revoke()
+    assert (shop.states(), delayed.state) == (["waiting", "cancelled"], "REVOKED")
+
+
 def test_a_task_starts_only_after_its_acknowledgement_is_stored(shop):
     shop.hold("running")
     shop.hold("prefetched", is_held=False)

@@ -34,9 +34,12 @@ async function openSocket(port: number): Promise<RespSocket> {
 }
 
 /** Starts a broker, and a listener with its own clock and ACLs. The leader allows everything. */
-async function start(limits: { readonly pendingCommandsMax?: number } = {}) {
+async function start(limits: { readonly pendingCommandsMax?: number } = {}, valueBytesMax = 2 ** 20) {
   const service = keyspaceService.clone()
-  const broker = await MemoryBroker.start({ 'service.value.bytes.max': '1048576' }, { services: [service] })
+  const broker = await MemoryBroker.start(
+    { 'service.value.bytes.max': `${valueBytesMax}` },
+    { services: [service] },
+  )
   const permissions = new Set([
     'ann read key *',
     'ann write key k',
@@ -124,6 +127,18 @@ describe('transactions', () => {
     const { client } = await start()
     const replies = await send(client, `MULTI; INCR k; ${commands}; INCR k; EXEC; EXISTS k`)
     expect(replies.slice(-4)).toEqual([expect.stringContaining(error), 'QUEUED', ABORTED, '0'])
+  })
+
+  it.each([
+    [['SET k LARGE', 'PUBLISH a LARGE'], 'OK 0'],
+    [['SET k LARGE', 'SET n LONG', 'PUBLISH a LARGE'], ABORTED],
+    [['SET k LARGE', 'PUBLISH LONG LARGE'], ABORTED],
+    [['SET k LARGE', 'PUBLISH a LARGE', 'PUBLISH a LARGE'], ABORTED],
+  ])('counts a repeated value once only if it is forwarded once: %j', async (commands, reply) => {
+    const { client } = await start({}, 4 * 2 ** 20)
+    const script = commands.join('; ').replace('LONG', 'y'.repeat(2 ** 16))
+    const replies = await send(client, `MULTI; ${script.replaceAll('LARGE', 'x'.repeat(4_000_000))}; EXEC`)
+    expect(replies.at(-1)).toBe(reply)
   })
 
   it('aborts after load shedding, which spares WATCH, MULTI and EXEC', async () => {

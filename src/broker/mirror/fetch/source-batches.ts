@@ -1,4 +1,5 @@
 import { readByteSource } from '../../../base/byte-source.ts'
+import { SERVICE_MESSAGE_BYTES_MAX } from '../../../model/broker/large-values.ts'
 import {
   type CompressionCodec,
   DECOMPRESSION_LIMITS,
@@ -41,8 +42,6 @@ import type { TopicConfig } from '../../options/topic-config.ts'
 import type { BatchWorkerPool } from '../../partition/batch-worker-pool.ts'
 import type { Partition } from '../../partition/partition.ts'
 
-/** The size limit of a fetch response. No config limits a batch, because the source's may have been higher when it was written. */
-const BATCH_BYTES_MAX = 64 * 1024 * 1024
 const MARKER_BYTES_MAX = 256
 /** The maximum decompressed size of a batch that is validated on the event loop. */
 const INLINE_BYTES_MAX = 256 * 1024
@@ -65,8 +64,9 @@ export function batchAt(bytes: Buffer, position: number, offset: number): Buffer
   if (error === 'bad-magic')
     throw invalidBatchError(offset, 'only message format 2 (Kafka 0.11) is supported')
   const size = bytes.length - position < LOG_OVERHEAD_BYTES ? 0 : batchBytes(bytes, position)
-  if (size > BATCH_BYTES_MAX)
-    throw invalidBatchError(offset, `it has ${size} bytes, and the limit is ${BATCH_BYTES_MAX}`)
+  // No config limits a batch, because the source's may have been higher when it was written.
+  if (size > SERVICE_MESSAGE_BYTES_MAX)
+    throw invalidBatchError(offset, `it has ${size} bytes, and the limit is ${SERVICE_MESSAGE_BYTES_MAX}`)
   if (error === 'truncated') return null
   if (error !== null) throw invalidBatchError(offset, `its header is invalid (${error})`)
   const batch = bytes.subarray(position, position + size)

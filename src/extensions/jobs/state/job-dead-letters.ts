@@ -1,3 +1,4 @@
+import { sumBy } from '../../../base/collections.ts'
 import { LARGE_VALUE_BYTES } from '../../../model/broker/large-values.ts'
 import { QUEUE_HEADER } from '../../../model/formats/service-records.ts'
 import { textHeader } from '../../../protocol/record-fields.ts'
@@ -21,6 +22,8 @@ const ERROR_HEADER = '__connect.errors.exception.message'
 const STEP_LETTERS_MAX = 100
 /** A step ends with the dead letter that takes it past this size. */
 const STEP_BYTES_MAX = 256 * 1024
+/** Half of the output buffer's hard limit. */
+const LARGE_OUTPUT_BYTES_MAX = 32 * 1024 * 1024
 
 /** Returns why a queue's owner may not write its dead letters, or null if nothing is denied. */
 export function queueDenialReason(stored: StoredQueue, denialOf: DenialOf): string | null {
@@ -38,7 +41,7 @@ export function writeDeadLetters(queue: Queue, timerId: number, context: Service
   if (queueDenialReason(queue.stored, context.denialOf) !== null) return NO_CHANGE
   let freeBytes = STEP_BYTES_MAX
   const jobs = queue.jobs.first('dead-lettering', STEP_LETTERS_MAX, (job) => {
-    const hasSpace = freeBytes > 0 && (job.payloadBytes <= LARGE_VALUE_BYTES || !hasLargeOutput(context))
+    const hasSpace = freeBytes > 0 && (job.payloadBytes <= LARGE_VALUE_BYTES || fitsLarge(queue, context))
     freeBytes -= job.payloadBytes + (queue.jobs.attempts.get(recordKey(job, 1))?.bytes ?? 0)
     return hasSpace
   })
@@ -63,12 +66,14 @@ export function writeDeadLetters(queue: Queue, timerId: number, context: Service
   return { events: jobEvents(queue, failed.slice(0, effects.length)), effects }
 }
 
-/** The output buffer is in memory, so it takes one large dead letter at a time. The others wait on disk. */
-function hasLargeOutput(context: ServiceContext): boolean {
-  return Array.from(context.pendingRecords?.() ?? []).some(
-    ({ value }) => (value?.length ?? 0) > LARGE_VALUE_BYTES,
-  )
+/** The output buffer is in memory, so it takes one large dead letter of a queue at a time. The others wait on disk. */
+function fitsLarge({ stored }: Queue, context: ServiceContext): boolean {
+  if (stored.settings.dead_letter === undefined) return true
+  const large = [...(context.pendingRecords?.() ?? [])].filter((each) => bytesOf(each) > LARGE_VALUE_BYTES)
+  return sumBy(large, bytesOf) < LARGE_OUTPUT_BYTES_MAX && !large.map(queueOfDeadLetter).includes(stored.name)
 }
+
+const bytesOf = ({ value }: EffectRecord): number => value?.length ?? 0
 
 function deadLetter(
   { stored, jobs }: Queue,

@@ -28,6 +28,8 @@ import {
   triggerRun,
 } from '../../../../test/support/fixtures/queue-fixture.ts'
 import { stepsOf } from '../../../../test/support/fixtures/scheduler-fixture.ts'
+import { QUEUE_HEADER } from '../../../model/formats/job-headers.ts'
+import { textHeader } from '../../../protocol/record-fields.ts'
 import { formatTime, leasedJobsText } from '../http/job-json.ts'
 import { JobMachine } from './job-machine.ts'
 import { ROW_BYTES } from './job-row.ts'
@@ -783,6 +785,20 @@ describe('a job', () => {
     expect([counts().failed, letters]).toEqual([0, ids.map((id) => `ann ${id} "p" no paper`)])
     fixture.hasTopic = false
     expect(fixture.bounceEffects()).toEqual(ids.map(() => 'dead'))
+  })
+
+  it.each([
+    ['another queue', 'other', 1, 1],
+    ['its own queue', queue, 1, 0],
+    ['many other queues', 'other', 60, 0],
+  ])('if large, behind stuck large dead letters of %s', (_name, name, stuckCount, writtenCount) => {
+    put({ dead_letter: 'dead', retry: { attempts: 1 } })
+    enqueue({ payload: `"${'x'.repeat(600_000)}"` })
+    const stuck = { key: null, value: Buffer.alloc(600_000), headers: [textHeader(QUEUE_HEADER, name)] }
+    fixture.context = { pendingRecords: () => Array(stuckCount).fill(stuck) }
+    report('fail', take())
+    fixture.pass(1_000)
+    expect(fixture.effects.length).toBe(writtenCount)
   })
 })
 

@@ -9,9 +9,10 @@ import { Subscriber } from '../pubsub/subscriber.ts'
 import type { RouterConnection } from '../router/router-connection.ts'
 import { aclNameOf } from '../state/caller.ts'
 import type { Args } from '../state/keyspace-command.ts'
+import { LONG_LENGTH_MIN } from '../state/long-strings.ts'
 import type { SizeLimits } from '../store/limits.ts'
 
-/** Celery stores and publishes a result in one transaction. An argument of this size counts only once. */
+/** Celery stores and publishes a result in one transaction. One repetition of an argument of this size is free. */
 const SHARED_ARGUMENT_BYTES_MIN = 1024 * 1024
 /** The session has no work limit, so it leaves the ACL checks of further arguments to the leader. */
 const CHECKED_ARGUMENTS_MAX = 128
@@ -33,8 +34,8 @@ type LeaderCommands = ReadonlyMap<string, Command<never>>
 interface Transaction {
   readonly commands: Args[]
   bytes: number
-  /** The latest argument that a later command may share. */
-  shared?: string
+  /** True once a command has shared the last argument of the previous one. */
+  hasShared?: boolean
   /** True if a command could not be queued, so EXEC must run nothing. */
   hasFailed: boolean
 }
@@ -168,10 +169,14 @@ export class KeyspaceSession implements RespSession {
     if (transaction.hasFailed) return null
     let { size } = call
     const last = args.at(-1)!
-    if (last === transaction.shared) {
-      args[args.length - 1] = transaction.shared
+    const previous = transaction.commands.at(-1)?.at(-1)
+    // `packStrings` forwards a repeated string again if another long one comes between.
+    const mayShare = last.length > SHARED_ARGUMENT_BYTES_MIN && size - last.length < LONG_LENGTH_MIN
+    if (mayShare && !transaction.hasShared && last === previous) {
+      transaction.hasShared = true
+      args[args.length - 1] = previous
       size -= last.length
-    } else if (last.length > SHARED_ARGUMENT_BYTES_MIN) transaction.shared = last
+    }
     const { collection: bytesMax, advice } = this.#limits()
     if (transaction.bytes + size > bytesMax)
       return respError(

@@ -1,7 +1,10 @@
 import { describe, expect, it, vi } from 'vitest'
 import { FakeKeyspaceCluster } from '../../../../test/support/fakes/fake-keyspace-cluster.ts'
+import { sleep } from '../../../base/timing.ts'
+import { ANONYMOUS } from '../../../model/security/access-control.ts'
 import type { KeyspaceCommand } from '../state/keyspace-command.ts'
 import { BrokerState } from '../state/keyspace-machine.ts'
+import { KeyspaceRouter } from './keyspace-router.ts'
 
 const UNAVAILABLE = { rejected: 'unavailable' } as const
 const ENDLESS = ['EVAL', 'while true do end', '0'] as const
@@ -43,6 +46,28 @@ describe('failover', () => {
     cluster.faults.push(loseReply)
     expect(await cluster.until(client.exec('INCR n', 'GET large'))).toMatch(/^-ERR .*may or may not/)
     expect(await client.send('GET n')).toBe('$1 1')
+  })
+
+  it.each([
+    ['returns a large reply that arrives after the retry', true, /^\$50000 x/],
+    ['ignores the late reply of an attempt that changed nothing, if its retry ran', false, /may or may not/],
+  ])('%s', async (_name, isPushedFirst, expected) => {
+    const { cluster, client } = setUp()
+    const push = () =>
+      cluster.connect(ANONYMOUS, new KeyspaceRouter(cluster.port)).send('RPUSH q', 'x'.repeat(50_000))
+    await cluster.until(client.send('SET a 1'))
+    if (isPushedFirst) await push()
+    cluster.faults.push(async (command) => {
+      const reply = cluster.deliver(command)
+      if (!isPushedFirst) {
+        await push()
+        cluster.faults.push((retry) => cluster.deliver(retry) && UNAVAILABLE)
+      }
+      await sleep(cluster.environment, 3_000)
+      return reply
+    })
+    expect(await cluster.until(client.send('RPOP q'), 100)).toMatch(expected)
+    expect(await cluster.until(client.send('LLEN q'))).toBe(':0')
   })
 
   it('ignores a delayed attempt, even if its retry changed nothing', async () => {

@@ -9,6 +9,7 @@ import {
   type Batch,
   type BatchResult,
   type KeyspacePort,
+  type KeyspaceReply,
   MACHINE_KEY,
   type Pipeline,
 } from '../state/keyspace-command.ts'
@@ -143,12 +144,16 @@ export class KeyspaceRouter {
     return result
   }
 
-  async #forward(batch: Batch) {
+  /** Adds an attempt to `attempts`, where it stays if it times out. */
+  #attempt(batch: Batch, attempts: Promise<KeyspaceReply>[]): Promise<KeyspaceReply> {
     const port = this.#port
+    if (port.isLeaderFor(MACHINE_KEY)) {
+      attempts.push(port.submit(MACHINE_KEY, batch))
+      return attempts.at(-1)!
+    }
     const packed = port.featureLevel < LARGE_VALUE_LEVEL ? packBatch(batch) : packStrings(packBatch(batch))
-    return unpackStrings(
-      await withTimeout(port.environment!, ATTEMPT_MS, port.submit(MACHINE_KEY, packed), TIMED_OUT),
-    )
+    attempts.push(port.submit(MACHINE_KEY, packed).then(unpackStrings))
+    return withTimeout(port.environment!, ATTEMPT_MS, attempts.at(-1)!, TIMED_OUT)
   }
 
   async #send(pipelines: readonly Pipeline[]): Promise<BatchResult | Failure> {
@@ -157,6 +162,7 @@ export class KeyspaceRouter {
     const deadlineMs = environment.monotonicMs() + HOLD_MS
     const sequence = ++this.#sequence
     const leaderId = this.#scripts.isEmpty ? null : this.#leaderId
+    const attempts: Promise<KeyspaceReply>[] = []
     for (;;) {
       const batch: Batch = {
         kind: 'batch',
@@ -167,9 +173,7 @@ export class KeyspaceRouter {
         valueBytesMax: port.valueBytesMax,
         pipelines,
       }
-      const result = await (port.isLeaderFor(MACHINE_KEY)
-        ? port.submit(MACHINE_KEY, batch)
-        : this.#forward(batch))
+      let result = await this.#attempt(batch, attempts)
       this.#followsFailure = isRejected(result)
       if (isRejected(result)) {
         const isLasting = result.rejected === 'truncated' || result.rejected === 'write-fenced'
@@ -178,7 +182,12 @@ export class KeyspaceRouter {
         await sleep(environment, RETRY_MS)
         continue
       }
-      if (result.kind !== 'batch')
+      // The leader keeps no large replies, but they may still be arriving. An attempt that changed nothing left no
+      // receipt, so its replies count only if no later attempt ran.
+      for (const attempt of attempts.toReversed())
+        if (!isRejected(result) && result.kind === 'replies-lost')
+          result = await withTimeout(environment, HOLD_MS, attempt, TIMED_OUT)
+      if (isRejected(result) || result.kind !== 'batch')
         return { kind: 'failure', reason: "the reply of the keyspace's leader was lost", isOutage: false }
       if (result.leaderId !== this.#leaderId) this.#scriptLoads = this.#scripts.loads()
       else if (result.replies.every(({ length }) => length === 0)) await sleep(environment, NO_PROGRESS_MS)

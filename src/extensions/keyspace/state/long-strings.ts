@@ -1,4 +1,5 @@
-const LONG_LENGTH_MIN = 64 * 1024
+/** The length from which `packStrings` replaces a string. */
+export const LONG_LENGTH_MIN = 64 * 1024
 /** Stands for the same string as the previous Buffer. Celery stores and publishes a result in one transaction. */
 const REPEAT = Buffer.alloc(0)
 

@@ -26,3 +26,22 @@ it('drops a block that exceeds its capacity soon after the block is committed', 
   environment.advance(1_000)
   expect(cache.get(0)).toBeUndefined()
 })
+
+it('keeps a large batch of small values while they are being read', () => {
+  const environment = new ManualEnvironment()
+  const cache = new ValueCache({ highWatermark: 1 }, 1_000, environment)
+  cache.add([[0, toValueBlocks([1, 2].map((key) => ({ key, text: Buffer.alloc(300_000) })))[0]!]])
+  for (let count = 0; count < 10; count++) {
+    expect(cache.get(0) !== undefined).toBe(true)
+    environment.advance(5_000)
+  }
+  environment.advance(5_000)
+  expect(cache.get(0) === undefined).toBe(true)
+})
+
+it('does not copy a block that has its own memory', () => {
+  const cache = new ValueCache({ highWatermark: 1 }, 4_000_000, new ManualEnvironment())
+  const block = toValueBlocks([{ key: 1, text: Buffer.alloc(600_000) }])[0]!
+  cache.add([[0, block]])
+  expect(cache.get(0) === block).toBe(true)
+})

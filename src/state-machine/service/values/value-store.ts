@@ -175,7 +175,7 @@ export class ValueStore implements ValueReader {
     const read = await this.#readBlocks(offset, READ_AHEAD_BYTES)
     if (read === null) return 'unreadable'
     this.#cache.add(read.blocks)
-    return read.blocks.get(offset) ?? 'lost'
+    return this.#cache.get(offset) ?? 'lost'
   }
 
   async #readBlocks(fromOffset: number, bytesMax: number) {

@@ -138,10 +138,10 @@ class Broker:
 
     def lrange(self, queue: str, start: int, end: int) -> list[bytes]:
         """Redis's `LRANGE`. It includes prefetched tasks, as a worker takes some before `worker_ready`."""
-        found, route = {}, "/v1/queues/{}/jobs"
+        found = {}
         with suppress(QueueNotFoundError):
             for state in ("waiting", "running"):
-                for job in self._list("jobs", route, self.job_queue(queue), state=state):
+                for job in self._jobs(self.job_queue(queue), state=state):
                     if state == "waiting" or job.get("prefetched"):
                         with suppress(ValueError):  # The job is not a Celery task.
                             found[job["id"]] = kombu_json.dumps(message_of(job, queue)).encode()
@@ -155,11 +155,11 @@ class Broker:
         deleted = 0
         with suppress(QueueNotFoundError):
             # A search also finds its text inside strings, such as the arguments of a task that has an ETA.
-            due = self._list("jobs", "/v1/queues/{}/jobs", queue, state="waiting", search='"eta":"')
+            due = self._jobs(queue, state="waiting", search='"eta":"')
             if not any(has_eta(job["payload"]) and _NO_ETA in str(job["payload"]).lower() for job in due):
                 deleted += self._delete_waiting(queue, search=_NO_ETA)
             # Jobs from schedules and messages of protocol 1 have no such header.
-            for job in self._list("jobs", "/v1/queues/{}/jobs", queue, state="waiting"):
+            for job in self._jobs(queue, state="waiting"):
                 if not has_eta(job["payload"]):
                     deleted += self._delete_waiting(queue, id=job["id"])
         return deleted
@@ -183,7 +183,7 @@ class Broker:
                 logger.warning("revoke skipped the jobs in queue %s: %s", queue, error)
 
     def _cancel(self, queue: str, key: str) -> Iterator[JsonObject]:
-        for job in self.call("GET", path("/v1/queues/{}/jobs", queue, deduplication_id=key))["jobs"]:
+        for job in self._jobs(queue, deduplication_id=key):
             if job["state"] in _NOT_STARTED:
                 with suppress(ConflictError):
                     self.call("POST", path("/v1/queues/{}/jobs/{}/cancel", queue, job["id"]))
@@ -193,6 +193,13 @@ class Broker:
         for queue in self._list("queues", "/v1/queues"):
             if queue["name"].startswith(self.prefix) and any(map(queue["counts"].get, _NOT_STARTED)):
                 yield queue["name"]
+
+    def _jobs(self, queue: str, **query: str) -> Iterator[JsonObject]:
+        """Yields jobs with their payloads, also the large ones that a list leaves out."""
+        for job in self._list("jobs", "/v1/queues/{}/jobs", queue, **query):
+            route = path("/v1/queues/{}/jobs/{}", queue, job["id"])
+            with suppress(NotFoundError):  # The job was deleted meanwhile.
+                yield self.call("GET", route) if job.get("payload_omitted") else job
 
     def _list(self, field: str, route: str, *names: str, **query: str) -> Iterator[JsonObject]:
         cursor = None

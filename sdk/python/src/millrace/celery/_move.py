@@ -144,14 +144,20 @@ def _copy_results(old: Any, new: Any) -> int:
                 if form == b"string":
                     writes.set(name, value, nx=True, px=None if ttl_ms < 0 else ttl_ms + 1)
                 elif not new.client.exists(name):
+                    # One transaction, because the next run would skip a partial copy.
+                    whole = new.client.pipeline()
                     if form == b"zset":
-                        writes.zadd(name, dict(old.client.zscan_iter(key)))
+                        for page in chunks(old.client.zscan_iter(key), _PAGE_ITEMS):
+                            whole.zadd(name, dict(page))
                     elif form == b"set":
-                        writes.sadd(name, *old.client.smembers(key))
+                        for page in chunks(old.client.sscan_iter(key), _PAGE_ITEMS):
+                            whole.sadd(name, *page)
                     elif form == b"list":
-                        writes.rpush(name, *old.client.lrange(key, 0, -1))
+                        for page in chunks(iter(old.client.lrange(key, 0, -1)), _PAGE_ITEMS):
+                            whole.rpush(name, *page)
                     if ttl_ms >= 0:
-                        writes.pexpire(name, ttl_ms)
+                        whole.pexpire(name, ttl_ms)
+                    whole.execute()
             writes.execute()
             count += len(keys)
     return count
