@@ -28,7 +28,7 @@ import {
   triggerRun,
 } from '../../../../test/support/fixtures/queue-fixture.ts'
 import { stepsOf } from '../../../../test/support/fixtures/scheduler-fixture.ts'
-import { QUEUE_HEADER } from '../../../model/formats/job-headers.ts'
+import { QUEUE_HEADER } from '../../../model/formats/service-records.ts'
 import { textHeader } from '../../../protocol/record-fields.ts'
 import { formatTime, leasedJobsText } from '../http/job-json.ts'
 import { JobMachine } from './job-machine.ts'

@@ -144,20 +144,21 @@ def _copy_results(old: Any, new: Any) -> int:
                 if form == b"string":
                     writes.set(name, value, nx=True, px=None if ttl_ms < 0 else ttl_ms + 1)
                 elif not new.client.exists(name):
-                    # One transaction, because the next run would skip a partial copy.
-                    whole = new.client.pipeline()
+                    # One transaction could be too large, and the next run would skip a partial key.
+                    writes.delete(draft := name + b".partial")
                     if form == b"zset":
                         for page in chunks(old.client.zscan_iter(key), _PAGE_ITEMS):
-                            whole.zadd(name, dict(page))
+                            writes.zadd(draft, dict(page))
                     elif form == b"set":
                         for page in chunks(old.client.sscan_iter(key), _PAGE_ITEMS):
-                            whole.sadd(name, *page)
+                            writes.sadd(draft, *page)
                     elif form == b"list":
                         for page in chunks(iter(old.client.lrange(key, 0, -1)), _PAGE_ITEMS):
-                            whole.rpush(name, *page)
+                            writes.rpush(draft, *page)
                     if ttl_ms >= 0:
-                        whole.pexpire(name, ttl_ms)
-                    whole.execute()
+                        writes.pexpire(draft, ttl_ms)
+                    if writes.exists(draft).execute()[-1]:
+                        writes.rename(draft, name)
             writes.execute()
             count += len(keys)
     return count
