@@ -479,6 +479,7 @@ export const EDGES: readonly Edge[] = [
       'src/gateway/http/fastify-router.ts',
       'src/gateway/http/http-connection.ts',
       'src/gateway/http/http-listener.ts',
+      'src/gateway/http/large-bodies.ts',
       'src/gateway/http/lazy-http-listener.ts',
       'src/gateway/http/serve-route.ts',
     ],

@@ -6,6 +6,7 @@ import { deferred, settled, until } from '../../../test/support/runtime/wait.ts'
 import { systemEnvironment } from '../../base/environment.ts'
 import { jsonResponse } from '../../endpoint/http-route.ts'
 import { AdmissionControl } from '../admission/admission-control.ts'
+import type { Endpoint } from '../admission/endpoint.ts'
 import { HttpListener } from './http-listener.ts'
 import { HttpRoutes } from './http-routes.ts'
 
@@ -16,7 +17,8 @@ const BODY = `{"payload":"${'x'.repeat(3 * MIB)}"}`
 /** Opens a listener whose route responds once `finish` is called. */
 async function open(valueBytesMax: number) {
   const admission = new AdmissionControl(systemEnvironment, { 'endpoint.request.memory.max.bytes': 8 * MIB })
-  const [started, finished] = [deferred<AbortSignal>(), deferred<void>()]
+  const started = deferred<AbortSignal>()
+  const finished = deferred<void>()
   const routes = new HttpRoutes()
   routes.add({
     method: 'POST',
@@ -34,7 +36,7 @@ async function open(valueBytesMax: number) {
   const listener = await HttpListener.open({ ...LISTENER_OPTIONS, routes, admission })
   onTestFinished(() => listener.close(0))
   const client = connect(listener.port, '127.0.0.1').on('error', () => {})
-  return { client, endpoint: admission.endpoints[0]!, started: started.promise, finish: finished.resolve }
+  return { client, endpoint: admission.endpoints[0] as Endpoint, started: started.promise, finish: finished.resolve }
 }
 
 it('charges all of a large body until its route ends, also if the client disconnects', async () => {
