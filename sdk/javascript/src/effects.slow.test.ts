@@ -36,7 +36,7 @@ const WRONG_ARGUMENTS: Record<string, unknown[][]> = {
     [LONG, 1],
     ...withEach(
       ['a'],
-      [new Map(), () => {}, LONG.repeat(1000), JSON.parse('['.repeat(129) + ']'.repeat(129))],
+      [new Map(), () => {}, 'x'.repeat(2 ** 26), JSON.parse('['.repeat(129) + ']'.repeat(129))],
     ),
     ...withEach(
       ['a', 1],
