@@ -36,7 +36,12 @@ async function open(valueBytesMax: number) {
   const listener = await HttpListener.open({ ...LISTENER_OPTIONS, routes, admission })
   onTestFinished(() => listener.close(0))
   const client = connect(listener.port, '127.0.0.1').on('error', () => {})
-  return { client, endpoint: admission.endpoints[0] as Endpoint, started: started.promise, finish: finished.resolve }
+  return {
+    client,
+    endpoint: admission.endpoints[0] as Endpoint,
+    started: started.promise,
+    finish: finished.resolve,
+  }
 }
 
 it('charges all of a large body until its route ends, also if the client disconnects', async () => {
