@@ -26,7 +26,7 @@ PAST = datetime(2020, 1, 1, microsecond=1, tzinfo=timezone.utc)
 # A call, an argument, its accepted values and its rejected values.
 ARGUMENTS: list[tuple[str, str, list[object], list[object]]] = [
     ("jobs.enqueue", "queue", [], ["", "a b", 1]),
-    ("jobs.enqueue", "payload", [None], [object(), "x" * 262_143]),
+    ("jobs.enqueue", "payload", [None], [object(), "x" * (2**26 - 1)]),
     ("jobs.enqueue", "priority", [255, -255], [256, -256, 1.5, "1", True]),
     ("jobs.enqueue", "delay", [YEAR, -1, -0.5, 0.0001, PAST], [YEAR + 1, PAST.replace(tzinfo=None), "5s"]),
     (

@@ -243,7 +243,7 @@ async def test_a_job_runs_only_with_the_handler_of_its_name(
     assert [each.get("result", each["action"]) for each in broker.outcomes.values()] == [1, 2, "release"]
 
 
-@pytest.mark.parametrize("result", [object(), math.nan, "x" * 2**18], ids=["object", "nan", "large"])
+@pytest.mark.parametrize("result", [object(), math.nan, "x" * 2**26], ids=["object", "nan", "large"])
 async def test_an_unstorable_result_completes_its_job(
     client: AsyncMillrace, broker: FakeBroker, result: object
 ) -> None:
