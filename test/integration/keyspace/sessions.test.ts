@@ -430,7 +430,7 @@ describe('pub/sub', () => {
     expect(lines.join()).toContain('client read its messages too slowly')
   })
 
-  it('delivers in order on every broker, and again after a failover', async () => {
+  it('delivers in order on every broker, and disconnects the subscribers that a failover interrupts', async () => {
     const cluster = await MemoryCluster.start({ 'resp.listener': '127.0.0.1:0' }, 3, [keyspaceService])
     onTestFinished(() => cluster.stop())
     const openAll = () =>
@@ -450,7 +450,11 @@ describe('pub/sub', () => {
     await cluster.pass(6_000)
     await cluster.done(expectDelivery(Array.from({ length: 2_000 }, (_, index) => `\xff${index}`)))
     await cluster.done(leader.broker.stop())
-    subscribers.splice(leaderIndex, 1)
+    for (const subscriber of subscribers.splice(0))
+      await expect(cluster.done(subscriber.read(1))).rejects.toThrow('closed')
+    for (const { broker } of cluster.members.filter((member) => member !== leader))
+      subscribers.push(await openSocket(broker.broker.resp!.port))
+    for (const subscriber of subscribers) await cluster.done(send(subscriber, 'SUBSCRIBE a'))
     await cluster.done(untilReply(publisher, 'PUBSUB NUMSUB a', 'a 2'))
     await cluster.done(expectDelivery(['after']))
   })

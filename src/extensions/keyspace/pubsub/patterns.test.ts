@@ -25,18 +25,18 @@ it('leaves expensive patterns to their hub, and neither fails the publisher nor 
   for (const [user, selectors] of Object.entries(subscriptions)) {
     const hub = hubs.hubOf(user)
     hub.add(user, selectors)
-    for (const selector of selectors)
-      hub.setReceiving(
-        selector,
-        { receive: () => seen.push(selector), onOverflow: () => seen.push('dropped') },
-        true,
-      )
     // Holds the poll after the subscription until the message is in the mailbox.
     cluster.faults.push(
       (command) => cluster.deliver(command),
       (command) => new Promise((resolve) => polls.push(() => resolve(cluster.deliver(command)))),
     )
     await cluster.until(new Promise((resolve) => hub.sync(resolve)))
+    for (const selector of selectors)
+      hub.setReceiving(
+        selector,
+        { receive: () => seen.push(selector), onLoss: () => seen.push('dropped') },
+        true,
+      )
   }
   expect(await cluster.until(cluster.connect().send('PUBLISH', 'a'.repeat(4_000), 'x'))).toBe(':1')
   const nextPolls = polls.map(

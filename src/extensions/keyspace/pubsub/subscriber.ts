@@ -92,8 +92,8 @@ export class Subscriber implements Receiver {
     else if (this.#mayRead(channel)) this.#peer.push(this.#encode(['pmessage', name, channel, message]))
   }
 
-  onOverflow(): void {
-    this.#peer.disconnect('messages were published faster than this broker could deliver them')
+  onLoss(reason: string): void {
+    this.#peer.disconnect(reason)
   }
 
   #mayRead(name: ByteString): boolean {

@@ -26,11 +26,13 @@ const SLICE_WORK_MAX = 128
 const MATCH_WORK_MAX = 5_000
 const POLL_MATCH_WORK_MAX = 1_000_000
 const MATCH_WORK_PER_PUSH = 16
+const OVERFLOW = 'messages were published faster than this broker could deliver them'
+const INTERRUPTION = "messages may have been lost while this broker could not reach the keyspace's leader"
 
 export interface Receiver {
   receive(delivery: Delivery): void
-  /** Called if messages of a selector were dropped. */
-  onOverflow(): void
+  /** Called if messages of a selector may have been lost. */
+  onLoss(reason: string): void
 }
 
 interface Waiter {
@@ -168,7 +170,7 @@ export class SubscriptionHub {
     )
     this.#isWaiting = false
     if (result === null || isRejected(result) || result.kind !== 'pubsub-poll') return false
-    await this.#deliver(unpackStrings(result))
+    await this.#deliver(unpackStrings(result), isFirst)
     for (const waiter of waiters) {
       waiter.remaining -= counts.length
       if (waiter.remaining <= 0) this.#finish(waiter, true)
@@ -181,9 +183,9 @@ export class SubscriptionHub {
     waiter.done(isConfirmed)
   }
 
-  async #deliver(result: PollResult): Promise<void> {
+  async #deliver(result: PollResult, isNewMailbox: boolean): Promise<void> {
     let work = 0
-    for (const stepWork of this.#deliverySteps(result)) {
+    for (const stepWork of this.#deliverySteps(result, isNewMailbox)) {
       work += stepWork
       if (work < SLICE_WORK_MAX) continue
       work = 0
@@ -192,9 +194,11 @@ export class SubscriptionHub {
   }
 
   /** Yields the work of each step. */
-  *#deliverySteps({ deliveries, overflowed }: PollResult): Generator<number> {
+  *#deliverySteps({ deliveries, overflowed }: PollResult, isNewMailbox: boolean): Generator<number> {
+    // As with Redis, a subscriber that stays connected has missed nothing. The others can reconnect at once now.
+    if (isNewMailbox) yield* this.#drop(this.#receivers.keys(), INTERRUPTION)
     for (const selector of overflowed)
-      for (const each of selector[0] === 'u' ? this.#patternsBelow(selector) : [selector]) this.#drop(each)
+      yield* this.#drop(selector[0] === 'u' ? this.#patternsBelow(selector) : [selector], OVERFLOW)
     let matchWorkLeft = POLL_MATCH_WORK_MAX
     for (const delivery of deliveries)
       if (delivery[0][0] === 'u') matchWorkLeft -= yield* this.#match(delivery, matchWorkLeft)
@@ -208,7 +212,7 @@ export class SubscriptionHub {
     for (const pattern of this.#patternsBelow(selector)) {
       const matcher = new BoundedMatcher(Math.min(MATCH_WORK_MAX, workMax - work))
       const matches = matcher.match([pattern.slice(1)], channel)
-      if (matches === null) this.#drop(pattern)
+      if (matches === null) yield* this.#drop([pattern], OVERFLOW)
       else if (matches.length > 0) yield* this.#push([pattern, channel, message])
       work += matcher.work
       yield matcher.work / MATCH_WORK_PER_PUSH
@@ -228,8 +232,12 @@ export class SubscriptionHub {
     }
   }
 
-  #drop(selector: Selector): void {
-    for (const receiver of this.#receivers.get(selector) ?? []) receiver.onOverflow()
+  *#drop(selectors: Iterable<Selector>, reason: string): Generator<number> {
+    for (const selector of selectors)
+      for (const receiver of this.#receivers.get(selector) ?? []) {
+        receiver.onLoss(reason)
+        yield 1
+      }
   }
 }
 
