@@ -61,7 +61,8 @@ export class BlockedClients {
 
   /**
    * Runs a blocking command. Returns a function that ends the wait with an empty reply. If a claim is in flight,
-   * its element is still delivered, or pushed back if `isGone` is true.
+   * its element is still delivered, or pushed back if `isGone` is true. A move cannot be undone, so it ends like a
+   * timeout unless the client is gone.
    */
   start(args: Args, route: Route, respond: Client['respond']): (isGone: boolean) => void {
     const client: Client = {
@@ -87,6 +88,7 @@ export class BlockedClients {
       })
     this.#send(client)
     return (isGone) => {
+      client.mayBlock = false
       client.isInterrupted = true
       client.isGone ||= isGone
       if (this.#clients.has(client.id)) this.#send(client)
@@ -99,7 +101,7 @@ export class BlockedClients {
     client.isInFlight = true
     const { id, args, mayBlock } = client
     const sender = this.#sender
-    if (client.isInterrupted)
+    if (client.isGone || (client.isInterrupted && parsePop(args).destination === undefined))
       client.cleanUp({ kind: 'cancel-wait', sender, id }, () => this.#finish(client, ''))
     else client.submit({ kind: 'wait', sender, id, args, mayBlock }, (reply) => this.#onReply(client, reply))
   }

@@ -173,6 +173,15 @@ describe('sorted sets and moves', () => {
     expect(await cluster.until(Promise.all(waiters.map(({ reply }) => reply)))).toEqual(['$1 a', '$1 a'])
   })
 
+  it('deliver a moved element to a client whose broker shuts down', async () => {
+    const { cluster, client, block } = setUp()
+    cluster.holdsPolls = true
+    const { reply, interrupt } = await block('blmove q active LEFT RIGHT 0')
+    await client.send('RPUSH q a')
+    interrupt(false)
+    expect(await reply).toBe('$1 a')
+  })
+
   it("leave a moved element in its destination if the waiter's broker is lost", async () => {
     const { cluster, client, pass, blockOnLostBroker } = setUp()
     blockOnLostBroker(1, 'blmove q active LEFT RIGHT 0')
