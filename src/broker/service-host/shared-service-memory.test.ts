@@ -119,6 +119,16 @@ describe('on one broker', () => {
     expect(fill(a, b, c)).toBeLessThan(0.9 * TOTAL)
   })
 
+  it('takes no headroom from other services for a charge that is rolled back', () => {
+    const { a, b } = startAlone()
+    b.add(20 * MB)
+    const filledBytes = fill(a)
+    const { freeBytes } = b
+    a.add(16 * MB)
+    a.add(-16 * MB)
+    expect([fill(a), b.freeBytes]).toEqual([filledBytes, expect.closeTo(freeBytes, -5)])
+  })
+
   it('lets existing state grow after other services have borrowed its share', () => {
     const { a, b } = startAlone({}, 50)
     const queue = b.resource('queue')

@@ -105,6 +105,8 @@ export class SharedServiceMemory {
         onChange: (usedBytes) => {
           claim.usedBytes = usedBytes
           this.#settle(partition, claim)
+          // The keyspace charges a write before it checks it. A recount would give it the other pools' headroom.
+          if (usedBytes > claim.grantedBytes) return
           if (this.#isStale || Math.abs(this.#driftBytes) > this.#budget.totalBytes * DRIFT_SHARE_MAX)
             this.#count()
         },
