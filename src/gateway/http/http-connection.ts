@@ -6,7 +6,7 @@ import type { HttpRoute } from '../../endpoint/http-route.ts'
 import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
 import { REQUEST_UNITS, UNIT_BYTES } from '../admission/fair-queue.ts'
 import { CLIENT_CLOSED_STATUS, type HttpRequestStats } from '../admission/http-request-stats.ts'
-import { reserveLargeBody, SMALL_BODY_BYTES_MAX } from './large-bodies.ts'
+import { type LargeReservation, reserveLargeBody, SMALL_BODY_BYTES_MAX } from './large-bodies.ts'
 
 /** The most requests that a client may send on a connection without waiting for responses. */
 const PIPELINED_REQUESTS_MAX = 100
@@ -47,7 +47,7 @@ export interface HttpExchange {
   /** The request body, if its route has `rawJsonFields`. For a large body, the result of `digestEnvelope`. */
   rawBody?: Buffer | string
   /** See `reserveLargeBody`. Once this is set, the bytes of the body are not charged as request memory. */
-  largeReservation?: Promise<boolean>
+  largeReservation?: LargeReservation
   /** The work of the route on a large body, which keeps that body even if the client disconnects. */
   handling?: Promise<unknown>
   /** False if the request exceeded the memory limit. Its body is then discarded. */

@@ -15,7 +15,7 @@ const HEAD = 'POST / HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/js
 const BODY = `{"payload":"${'x'.repeat(3 * MIB)}"}`
 
 /** Opens a listener whose route responds once `finish` is called. */
-async function open(valueBytesMax: number) {
+async function open(valueBytesMax: number, responseBytes = 0) {
   const admission = new AdmissionControl(systemEnvironment, { 'endpoint.request.memory.max.bytes': 8 * MIB })
   const started = deferred<AbortSignal>()
   const finished = deferred<void>()
@@ -27,7 +27,8 @@ async function open(valueBytesMax: number) {
     requires: 'authentication',
     rawJsonFields: ['payload'],
     valueLimit: () => ({ bytes: valueBytesMax, hint: 'send less' }),
-    async handle({ aborted }) {
+    async handle({ aborted, reserveResponse }) {
+      await reserveResponse!(responseBytes)
       started.resolve(aborted)
       await finished.promise
       return jsonResponse(200, {})
@@ -61,4 +62,21 @@ it("rejects a chunked body as soon as it exceeds its route's limit", async () =>
   const { client } = await open(MIB)
   client.write(`${HEAD}transfer-encoding: chunked\r\n\r\n${BODY.length.toString(16)}\r\n${BODY}\r\n`)
   expect(String(await once(client, 'data'))).toMatch(/^HTTP\/1.1 413 .*send less/s)
+})
+
+it('raises the charge for a response that is larger than its request', async () => {
+  const { client, endpoint, started, finish } = await open(4 * MIB, 3.5 * MIB)
+  client.write(`${HEAD}content-length: ${BODY.length}\r\n\r\n${BODY}`)
+  await started
+  expect(endpoint.largeBodies.usedBytes).toBe(3.5 * MIB)
+  finish()
+  await until(() => endpoint.largeBodies.usedBytes === 0)
+})
+
+it("leaves memory to other users while a body of unknown size could fill the listener's budget", async () => {
+  const { client, endpoint, finish } = await open(64 * MIB)
+  client.write(`${HEAD}transfer-encoding: chunked\r\n\r\n${BODY.length.toString(16)}\r\n${BODY}\r\n`)
+  await until(() => endpoint.largeBodies.usedBytes > 0)
+  expect(endpoint.largeBodies.usedBytes).toBe(endpoint.largeBodies.capacityBytes / 2)
+  finish()
 })

@@ -6,8 +6,15 @@ import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
 interface Exchange {
   readonly connection: { readonly slot: ClientSlot }
   readonly response: ServerResponse
-  largeReservation?: Promise<boolean>
+  largeReservation?: LargeReservation
   handling?: Promise<unknown>
+}
+
+/** The memory of one exchange in the budgets of its user and of its listener. */
+export interface LargeReservation {
+  readonly budgets: readonly ByteBudget[]
+  bytes: number
+  isGranted?: Promise<boolean>
 }
 
 /** The size of a request body without its large values. A larger body needs `reserveLargeBody`. */
@@ -22,18 +29,27 @@ const HOLD_MS_MAX = 60_000
  * ended. Resolves to false if the wait is too long or the client disconnects.
  *
  * Large bodies have their own budgets, so they leave the request memory to small requests such as lease renewals.
- * An exchange reserves only once, because two that each waited for more would block each other.
+ * Only the first call waits, because two exchanges that each waited for more would block each other. A later call
+ * raises the charge to `bytes`. An exchange counts as at most its user's budget, so it leaves memory to other users.
  */
-export function reserveLargeBody(exchange: Exchange, bytes: number): Promise<boolean> {
-  exchange.largeReservation ??= reserve(exchange, bytes)
-  return exchange.largeReservation
+export async function reserveLargeBody(exchange: Exchange, bytes: number): Promise<boolean> {
+  const { account, endpoint } = exchange.connection.slot
+  const cappedBytes = Math.min(bytes, account.largeBodies.capacityBytes)
+  exchange.largeReservation ??= { budgets: [account.largeBodies, endpoint.largeBodies], bytes: cappedBytes }
+  const reservation = exchange.largeReservation
+  reservation.isGranted ??= reserve(exchange, reservation)
+  if (!(await reservation.isGranted)) return false
+  if (cappedBytes <= reservation.bytes) return true
+  if (exchange.response.destroyed) return false
+  for (const budget of reservation.budgets) budget.charge(cappedBytes - reservation.bytes)
+  reservation.bytes = cappedBytes
+  return true
 }
 
-async function reserve(exchange: Exchange, bytes: number): Promise<boolean> {
+async function reserve(exchange: Exchange, reservation: LargeReservation): Promise<boolean> {
   const { response } = exchange
   const { slot } = exchange.connection
-  const { account, endpoint } = slot
-  const { environment } = endpoint.admission
+  const { environment } = slot.endpoint.admission
   const acquire = (budget: ByteBudget) =>
     new Promise<boolean>((resolve) => {
       if (response.destroyed) return resolve(false)
@@ -45,15 +61,18 @@ async function reserve(exchange: Exchange, bytes: number): Promise<boolean> {
       const end = () => {
         timer.cancel()
         response.off('close', end)
-        const release = () => budget.release(bytes)
+        const release = () => budget.release(reservation.bytes)
         if (!budget.cancel(onGranted)) void Promise.allSettled([exchange.handling]).then(release)
         resolve(false)
       }
       let timer = environment.setTimer(WAIT_MS_MAX, end)
       response.on('close', end)
-      if (budget.acquire(bytes, onGranted)) onGranted()
+      if (budget.acquire(reservation.bytes, onGranted)) onGranted()
     })
-  const isReserved = (await acquire(account.largeBodies)) && (await acquire(endpoint.largeBodies))
-  if (!isReserved && !response.destroyed) slot.recordRejection(MEMORY_LIMIT_NAME)
-  return isReserved
+  for (const budget of reservation.budgets) {
+    if (await acquire(budget)) continue
+    if (!response.destroyed) slot.recordRejection(MEMORY_LIMIT_NAME)
+    return false
+  }
+  return true
 }

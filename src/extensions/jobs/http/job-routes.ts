@@ -201,6 +201,8 @@ const getJob = defineRoute('GET', '/v1/queues/:queue/jobs/:id', {
     const { queue, id } = request.parameters
     const includesExpired = request.query.include_expired ?? false
     const reply = await queues.query({ kind: 'show-job', queue, id, includesExpired }, 'job', request)
+    const largeBytes = (reply.payload?.large?.bytes ?? 0) + (reply.last?.large?.bytes ?? 0)
+    if (largeBytes > 0) await request.reserveResponse?.(largeBytes)
     const payload = await queues.load(queue, reply.payload, request)
     const last = await queues.load(queue, reply.last, request)
     if ((reply.payload?.large && !payload?.text) || (reply.last?.large && !last?.text))
