@@ -182,5 +182,6 @@ def test_it_rejects_wrong_arguments(shop, redis):
     ]:
         code, output = move(shop, *args)
         assert (code > 0, error in output) == (True, True), output
+    assert move(shop, URL, "--results", "none")[0] == 0
     shop.configure(**on_redis())
     assert "does not use Millrace" in move(shop, URL, *RESULTS)[1]

@@ -31,20 +31,23 @@ _PAGE_ITEMS = 100
 @click.command("move-from-redis")
 @click.argument("url")
 @click.option("--options", type=json.loads, default="{}", metavar="JSON", help="old broker_transport_options")
-@click.option("--results", metavar="URL", help="old result_backend, if it is Redis; chords need its keys")
+@click.option("--results", metavar="URL", help="old result_backend, whose keys chords need, or 'none'")
 @click.option("--results-prefix", default="", help="global_keyprefix of the old result backend")
 @click.pass_obj
 def move_from_redis(context: Any, url: str, options: Any, results: str | None, results_prefix: str) -> None:
     """Move pending tasks from the Redis broker at URL to Millrace. Stop the old workers first."""
     app, counts = context.app, Counter[tuple[str, str]]()
+    if results is None and isinstance(app.backend, RedisBackend):
+        raise click.UsageError("pass --results with the old result_backend, or 'none' if that was not Redis")
+    results = None if results == "none" else results
     if not all(re.match(r"(rediss?|sentinel|redis\+socket)://", each) for each in (url, results or url)):
         raise click.UsageError("URL and --results must be Redis URLs, such as redis://HOST:6379/0")
     if not isinstance(options, dict):
         raise click.UsageError("--options must be a JSON object")
     if not isinstance(target := app.connection_for_write().transport, Transport):
         raise click.UsageError("the application does not use Millrace: change its settings, and pass --app")
-    if isinstance(app.backend, RedisBackend) != bool(results):
-        raise click.UsageError("pass --results if, and only if, the application's result backend is Redis")
+    if results and not isinstance(app.backend, RedisBackend):
+        raise click.UsageError("--results copies keys only to a Redis result backend, such as Millrace's")
     try:
         channel = Connection(url, transport_options=options).channel()
         # Workers subscribe to remote control, and ignore an empty message.
