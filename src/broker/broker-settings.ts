@@ -65,6 +65,8 @@ export interface BrokerSettings {
   readonly sender?: HttpSender
   /** The default of `service.memory.bytes`. Default: a fixed size, so that tests do not depend on the machine. */
   readonly serviceMemoryBytes?: number
+  /** The heap limit of the process. `millrace cluster health` warns if the services' budget comes close to it. */
+  readonly heapBytesMax?: number
   /** The process ID that is reported to another process that finds the data directory locked. */
   readonly processId?: number
   /** Set if the broker is one of several processes under a supervisor. */

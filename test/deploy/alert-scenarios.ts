@@ -81,6 +81,7 @@ export const WRITTEN_SCENARIOS: Readonly<Record<string, readonly Samples[]>> = {
   ],
   ProduceLatencyHigh: allSlow('millrace_request_duration_seconds', 'api="Produce",'),
   RequestMemoryExhausted: stays('millrace_request_memory_blocked_connections'),
+  CapacityAlmostFull: stays('millrace_capacity_usage_ratio{capacity="partitions"}', 0.9),
   ServiceMemoryExhausted: grows('millrace_service_memory_rejections_total{service="jobs"}'),
   LimitKeysEvicted: grows('millrace_limit_evicted_total{domain="web",limit="login"}'),
   IdempotencyKeysHigh: [

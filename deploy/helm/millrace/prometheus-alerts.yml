@@ -89,12 +89,12 @@ groups:
           summary: "p99 event loop delay on {{ $labels.instance }} is above 100 ms"
           description: "All requests are delayed. If the host or container has no idle CPU, add some. Otherwise run `millrace profile cpu` to find what blocks the event loop."
       - alert: MillraceMemoryHigh
-        expr: process_resident_memory_bytes > 1e9 and on (job, instance, process) millrace_build_info
+        expr: process_resident_memory_bytes > on (job, instance, process) group_left 1e9 + 2 * sum by (job, instance, process) (millrace_service_memory_bytes or 0 * millrace_build_info)
         for: 15m
         labels: { severity: warning }
         annotations:
           summary: "Broker {{ $labels.instance }} is using {{ $value | humanize1024 }}B of memory"
-          description: "A few hundred MB is normal under load. Check millrace_request_memory_bytes and nodejs_external_memory_bytes, or run `millrace profile heap`."
+          description: "A few hundred MB, plus twice millrace_service_memory_bytes, is normal under load. Check millrace_request_memory_bytes and nodejs_external_memory_bytes, or run `millrace profile heap`."
       - alert: MillraceFileDescriptorsLow
         expr: process_open_fds / process_max_fds > 0.9 and on (job, instance, process) millrace_build_info
         for: 5m
@@ -330,6 +330,13 @@ groups:
         annotations:
           summary: "{{ $value }} connections on {{ $labels.instance }} are blocked waiting for request memory"
           description: "Requests arrive faster than the broker can write them. Check the disk, or raise queued.max.request.bytes."
+      - alert: MillraceCapacityAlmostFull
+        expr: millrace_capacity_usage_ratio >= 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Broker {{ $labels.instance }} is close to a limit: {{ $labels.capacity }}"
+          description: "Free some of it, or raise {{ $labels.setting }}."
       - alert: MillraceServiceMemoryExhausted
         expr: increase(millrace_service_memory_rejections_total[5m]) > 0
         for: 5m

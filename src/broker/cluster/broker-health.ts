@@ -75,12 +75,14 @@ interface BrokerHealthDependencies extends Omit<ClusterContext, 'peers' | 'logge
  * promises.
  */
 export class BrokerHealth {
+  readonly capacities: BrokerHealthDependencies['capacities']
   readonly #dependencies: BrokerHealthDependencies
   readonly #hanging: HangingTransactions
   readonly #compareConfigs: () => Promise<ConfigComparison>
 
   constructor(dependencies: BrokerHealthDependencies) {
     this.#dependencies = dependencies
+    this.capacities = dependencies.capacities
     this.#hanging = new HangingTransactions({ ...dependencies, peers: dependencies.member?.peers ?? null })
     const { member, metadata, options } = dependencies
     this.#compareConfigs = serveConfigComparison(options, metadata, member?.peers ?? null)
@@ -177,7 +179,7 @@ export class BrokerHealth {
       problems,
       brokerWarnings: [
         ...this.#brokerWarnings(),
-        ...capacityWarnings(this.#dependencies.capacities()),
+        ...capacityWarnings(this.capacities()),
         ...oldTimeZoneDataWarnings(calendarMs(environment)),
         ...(await resourceWarnings(environment, this.#dependencies.services.healthWarnings(), isVisible)),
       ],

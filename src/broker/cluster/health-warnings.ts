@@ -221,15 +221,22 @@ function describeDifference({ name, groups }: ConfigDifference): string {
   return `the brokers differ in ${name}: ${parts.join('; ')}`
 }
 
-/** Returns a warning for each capacity that is almost used up. Of those with the same label, it shows the first. */
-export function capacityWarnings(capacities: Iterable<Capacity>): HealthWarning[] {
-  const warnings = new Map<string, HealthWarning>()
-  for (const [label, used, max, setting] of capacities) {
-    if (used === 0 || used < max * CAPACITY_WARNING_USAGE || warnings.has(label)) continue
-    const message = `${label}: ${Math.floor((100 * used) / max)}% of the limit is in use`
-    warnings.set(label, { kind: 'capacity-almost-full', message, nextStep: `Raise ${setting}.` })
+/** Returns the capacities that are almost used up. Of those with the same label, it returns the first. */
+export function almostFull(capacities: Iterable<Capacity>): Capacity[] {
+  const found = new Map<string, Capacity>()
+  for (const capacity of capacities) {
+    const [label, used, max] = capacity
+    if (used > 0 && used >= max * CAPACITY_WARNING_USAGE && !found.has(label)) found.set(label, capacity)
   }
-  return [...warnings.values()]
+  return [...found.values()]
+}
+
+export function capacityWarnings(capacities: Iterable<Capacity>): HealthWarning[] {
+  return almostFull(capacities).map(([label, used, max, setting]) => ({
+    kind: 'capacity-almost-full',
+    message: `${label}: ${Math.floor((100 * used) / max)}% of the limit is in use`,
+    nextStep: `Raise ${setting}.`,
+  }))
 }
 
 /** Returns one warning for each condition of the services' resources. It counts the resources that the client cannot see. */

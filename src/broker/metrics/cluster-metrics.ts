@@ -1,7 +1,9 @@
 import { type BackupStatus, backupAgeMsMax, mainBackup } from '../../model/broker/backup-status.ts'
+import type { Capacity } from '../../model/broker/health-report.ts'
 import type { BackupLags } from '../cluster/backup-lags.ts'
 import type { ClusterClock } from '../cluster/cluster-clock.ts'
 import type { ConfigComparison } from '../cluster/config-comparison.ts'
+import { almostFull } from '../cluster/health-warnings.ts'
 import type { MetadataImage } from '../metadata/metadata-image.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
@@ -85,6 +87,17 @@ export function configMetrics(compare: () => Promise<ConfigComparison | null>): 
       ),
     ],
   }
+}
+
+/** Returns the gauge of the capacities that `millrace cluster health` warns of. */
+export function capacityMetric(capacities: () => Iterable<Capacity>): MetricFamily {
+  return gaugeBy(
+    ['capacity', 'setting'],
+    'millrace_capacity_usage_ratio',
+    "The part of a limit that is in use, such as a user's share of a service's memory. Reported only from 0.8.",
+    () =>
+      almostFull(capacities()).map(([label, used, max, setting]) => [label, setting, used / max] as const),
+  )
 }
 
 /** Returns the metrics of the backup that `millrace cluster health` shows. */

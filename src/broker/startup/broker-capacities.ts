@@ -6,7 +6,7 @@ import type { BrokerHttpServer } from './broker-http-server.ts'
 
 /** Yields the limits that lasting state or connections can use up, for `millrace cluster health`. */
 export function* brokerCapacities(
-  { options, admission, descriptors }: ResolvedSettings,
+  { options, admission, descriptors, heapBytesMax = Number.POSITIVE_INFINITY }: ResolvedSettings,
   components: Omit<BrokerComponents, 'health'> & { readonly httpServer: BrokerHttpServer | null },
 ): Iterable<Capacity> {
   const { metadata, coordinator, transactions, shareDelivery, keyedBatches, services, httpServer } =
@@ -34,6 +34,12 @@ export function* brokerCapacities(
     'http.idempotency.keys.max',
   ]
   yield* serviceCapacities(services)
+  yield [
+    'heap of Node.js, if the services fill their budget',
+    services.memory.budget.totalBytes,
+    heapBytesMax,
+    '--max-old-space-size in NODE_OPTIONS and restart the broker, or lower service.memory.bytes',
+  ]
   const connectionsMax = dynamicOption('max.connections', options, metadata)()
   yield ['Kafka connections', descriptors.used('connection'), connectionsMax, 'max.connections']
   for (const kind of ['connection', 'other'] as const)

@@ -26,6 +26,7 @@ import { BrokerMetrics } from '../metrics/broker-metrics.ts'
 import {
   backupLagMetric,
   backupMetrics,
+  capacityMetric,
   clockMetrics,
   configMetrics,
   downBrokersMetric,
@@ -243,6 +244,7 @@ export class BrokerHttpServer {
       [downBrokersMetric(components.metadata.image), backupLagMetric(components.clusterSnapshots.lags)],
       backupMetrics(() => components.clusterSnapshots.backups),
       configMetrics(() => components.health.compareConfigs()),
+      [capacityMetric(() => components.health.capacities())],
       serviceMetrics(Array.from(services.values(), ({ status }) => status)),
       [pausedDefinitionMetric(() => components.services.pauseMonitor.pausedCounts())],
       serviceMemoryMetrics(services, () => components.services.memory.budget.totalBytes),

@@ -19,6 +19,14 @@ const SERVICE_HEAP_SHARE = 3 / 4
 
 let mallocTrim: (() => Promise<unknown>) | null | undefined
 
+/** Returns the settings of one of a machine's broker processes that depend on its memory. */
+export function memorySettings(processCount: number): { serviceMemoryBytes: number; heapBytesMax: number } {
+  return {
+    serviceMemoryBytes: defaultServiceMemoryBytes(processCount),
+    heapBytesMax: getHeapStatistics().heap_size_limit,
+  }
+}
+
 /** Returns the default of `service.memory.bytes` for one of a machine's broker processes. */
 export function defaultServiceMemoryBytes(
   processCount: number,

@@ -7,7 +7,7 @@ import { Broker } from '../../broker/startup/broker.ts'
 import { PROCESS_COUNT_NAME, PROCESSES_NAME } from '../../storage/files/file-names.ts'
 import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
 import { restrictDataDirectory } from './data-directory-permissions.ts'
-import { defaultServiceMemoryBytes, manageProcessMemory } from './process-memory.ts'
+import { manageProcessMemory, memorySettings } from './process-memory.ts'
 import type { ProcessStatus } from './supervisor/protocol.ts'
 
 /** The part of a running broker, or of a supervisor with its shared addresses, that the `start` command uses. */
@@ -40,7 +40,7 @@ export const startBroker: StartBroker = async (options, defaults, environment, l
   const directories = wasShared ? await import('./supervisor/process-directories.ts') : null
   await directories?.checkProcessCount(nodeFileSystem, root, 1)
   restrictDataDirectory(root, logger)
-  const machine = { processId: process.pid, serviceMemoryBytes: defaultServiceMemoryBytes(1) }
+  const machine = { processId: process.pid, ...memorySettings(1) }
   const broker = await Broker.start({ options, ...defaults, ...machine, environment, logger })
   await directories?.recordProcessCount(nodeFileSystem, root, 1, logger)
   manageProcessMemory(environment)

@@ -111,6 +111,9 @@ test("a user's streams leave its slots for locks and workers free, and warn in t
   expect((await runCli(broker.port, 'cluster health')).out).toMatch(
     /waiting topic requests of a user: 100% of the limit is in use.*Raise http\.max\.waiting\.requests\.per\.user\./s,
   )
+  expect(await metrics()).toContain(
+    'millrace_capacity_usage_ratio{capacity="waiting topic requests of a user",setting="http.max.waiting.requests.per.user"} 1',
+  )
   abort.abort()
 })
 

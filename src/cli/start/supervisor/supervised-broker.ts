@@ -12,7 +12,7 @@ import type { HttpRequest, HttpRoute } from '../../../endpoint/http-route.ts'
 import { CliError, EXIT_FAILED, EXIT_OK } from '../../common/cli-error.ts'
 import { translateBrokerError } from '../broker-errors.ts'
 import { LOG_LEVELS } from '../broker-logger.ts'
-import { defaultServiceMemoryBytes, manageProcessMemory } from '../process-memory.ts'
+import { manageProcessMemory, memorySettings } from '../process-memory.ts'
 import { Channel } from './channel.ts'
 import { forWholeHost } from './host-routes.ts'
 import type { ProcessApi, SupervisorApi } from './protocol.ts'
@@ -112,7 +112,7 @@ try {
     environment,
     logger,
     processId: process.pid,
-    serviceMemoryBytes: defaultServiceMemoryBytes(options.processCount),
+    ...memorySettings(options.processCount),
     supervision,
   })
   manageProcessMemory(environment)
