@@ -96,6 +96,11 @@ describe('dlq describe', () => {
     ])
   })
 
+  it('shortens a long value in the table', async () => {
+    await cli('produce billing.dlq --from-json', deadLetter('x'.repeat(5_000), 'no', 1))
+    expect((await cli('dlq describe billing.dlq')).lines[1]).toMatch(/ x{1024}…$/)
+  })
+
   it('shows the newest --count records', async () => {
     await cli(
       'produce billing.dlq --from-json',

@@ -15,6 +15,8 @@ import { formatTimestamp } from '../common/time-arguments.ts'
 import { addRedriveCommand } from './redrive-command.ts'
 import { unlimitedScanner } from './unlimited-scanner.ts'
 
+const PREVIEW_BYTES = 1_024
+
 interface ShowOptions {
   readonly count: number
 }
@@ -92,9 +94,15 @@ async function dlqDescribe(session: CliSession, topic: string, { count }: ShowOp
       { title: 'SOURCE', name: true, value: formatSource },
       { title: 'REASON', value: (record) => parseDeadLetterInfo(record)?.reason },
       { title: 'KEY', value: (record) => (record.original ?? record).key?.toString() },
-      { title: 'VALUE', value: (record) => (record.original ?? record).value?.toString() },
+      { title: 'VALUE', value: (record) => previewOf((record.original ?? record).value) },
     ],
   })
+}
+
+/** Shortens a value, because a table pads all rows to the longest. `--json` prints all of it. */
+function previewOf(value: Buffer | null): string | undefined {
+  if (value === null) return undefined
+  return value.toString('utf8', 0, PREVIEW_BYTES) + (value.length > PREVIEW_BYTES ? '…' : '')
 }
 
 function formatSource(letter: ConsumedRecord): string | null {

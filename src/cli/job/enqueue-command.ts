@@ -72,21 +72,26 @@ async function enqueueLines(context: HttpContext, queue: string, options: Enqueu
   }
   if (io.isInteractive) io.log('enter one payload per line, and press Ctrl-D to finish')
   const pending: string[] = []
-  const flush = () => enqueueBatch(context, queue, pending.splice(0))
+  let lineNumber = 0
+  let firstPendingLine = 0
+  const flush = () =>
+    enqueueBatch(context, queue, pending.splice(0)).catch((error: unknown) => {
+      if (firstPendingLine > 1) io.log(`the lines before line ${firstPendingLine} were enqueued`)
+      throw error
+    })
   async function* chunks(): AsyncGenerator<Buffer> {
     for await (const chunk of io.input()) {
       yield chunk
       await flush()
     }
   }
-  let lineNumber = 0
   for await (const line of readTextLines(chunks(), 'stdin')) {
     lineNumber++
     if (line.trim() === '') continue
     const job = formatJob(line, options)
     if (job === null || pending.length === BATCH_JOBS_MAX) await flush()
     if (job === null) throw usageError(`line ${lineNumber} ${NOT_JSON}; any earlier lines were enqueued`)
-    pending.push(job)
+    if (pending.push(job) === 1) firstPendingLine = lineNumber
   }
   await flush()
 }

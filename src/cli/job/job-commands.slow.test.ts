@@ -84,6 +84,16 @@ it('enqueues one job per line of stdin, up to the first invalid line', async () 
   expect((await cli('job list bulk --count 2000 --json')).lines).toHaveLength(1_502)
 })
 
+it('says which lines of stdin were enqueued before the broker rejected one', async () => {
+  await cli('queue set partly')
+  const { exitCode, lines, notes } = await cli(
+    'job enqueue partly --text',
+    'a\nb\n',
+    `${'x'.repeat(2 ** 24)}\n`,
+  )
+  expect([exitCode > 0, lines.length, notes[0]]).toEqual([true, 2, 'the lines before line 3 were enqueued'])
+})
+
 it('runs jobs with a shell command that receives their exact payload', async () => {
   expect((await cli('job worker shell --run cat')).exitCode).toBe(3)
   await cli('queue set shell --attempts 1')
