@@ -124,3 +124,12 @@ it('blocks keys although other keys have filled the memory', () => {
   check(blocked, 0, { kind: 'block', durationMs: HOUR })
   expect(check(blocked)).toBe(0)
 })
+
+it('warns when a domain has 80% of its maximum of rate limits', () => {
+  const { run, warnings } = limiter({})
+  const add = (name: string) => run({ kind: 'set', domain: 'd', rule: { name, limit: 5, window: '1h' } })
+  for (const name of keysOf('limit-', 798)) add(name)
+  expect(warnings()).toEqual([])
+  add('one-more')
+  expect(warnings()).toEqual(['limit-domain-almost-full'])
+})

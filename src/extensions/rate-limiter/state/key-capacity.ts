@@ -28,6 +28,13 @@ const KEYS_HIGH: ResourceCondition = {
     'A full limit forgets the usage of keys. Find it with `millrace limit list`, and raise its `keys` setting.',
 }
 
+export const DOMAIN_ALMOST_FULL: ResourceCondition = {
+  kind: 'limit-domain-almost-full',
+  type: 'limit',
+  label: 'domains that have almost as many rate limits or overrides as a domain can have',
+  nextStep: 'Delete unused ones, or spread the rate limits over more domains.',
+}
+
 /** Returns the health warning about the keys of a limit in the domain `name`, or null. */
 export function capacityWarning(name: string, usage: KeyedLimit, nowMs: number): ResourceWarning | null {
   if (nowMs - usage.evictions.lastMs < EVICTION_WARNING_MS) return { condition: KEYS_EVICTED, name }

@@ -4,7 +4,7 @@ import type { PageRequest } from '../../../base/page-collector.ts'
 import type { StoredRow } from '../../../base/rate/keyed-limit.ts'
 import { SteadyClock } from '../../../base/rate/steady-clock.ts'
 import { type VersionCondition, validateVersionCondition } from '../../../endpoint/version-condition.ts'
-import { ambiguousZoneWarning } from '../../../model/broker/health-report.ts'
+import { ambiguousZoneWarning, CAPACITY_WARNING_USAGE } from '../../../model/broker/health-report.ts'
 import type { Owner } from '../../../model/security/owner.ts'
 import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
 import {
@@ -36,13 +36,15 @@ import {
   type PartitioningEvent,
   type StoredDefinition,
 } from './domain-partitioning.ts'
-import { capacityWarning, isWorthTrimming, trimSome } from './key-capacity.ts'
+import { capacityWarning, DOMAIN_ALMOST_FULL, isWorthTrimming, trimSome } from './key-capacity.ts'
 import { LeaderLimit, type LimitEventEmitter, type LimitRow } from './leader-limit-state.ts'
 import { LimitEventBuffer } from './limit-event-buffer.ts'
 import { LimitMemory } from './limit-memory.ts'
 import {
   applyOverrideEvent,
+  countOverrides,
   decideOverrideCommand,
+  OVERRIDES_MAX,
   type OverrideCommand,
   type OverrideEvent,
   type OverrideReply,
@@ -617,6 +619,11 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
     for (const { domain, limit } of this.#allLimits()) {
       if (this.partitioning.isHome(domain)) yield ambiguousZoneWarning('limit', domain, limit.rule.zone)
       yield capacityWarning(domain, limit.usage, nowMs)
+    }
+    for (const [name, limits] of this.#domains.entries()) {
+      const usage = Math.max(limits.size / LIMITS_MAX, countOverrides(limits) / OVERRIDES_MAX)
+      const isAlmostFull = usage >= CAPACITY_WARNING_USAGE && this.partitioning.isHome(name)
+      yield isAlmostFull ? { condition: DOMAIN_ALMOST_FULL, name } : null
     }
   }
 

@@ -44,7 +44,7 @@ interface OverrideDecision {
 type Limit = LeaderLimit<LimitMemory>
 
 /** Maximum overrides per domain. It bounds each scan of them, and the hashes that other brokers fetch. */
-const OVERRIDES_MAX = 50_000
+export const OVERRIDES_MAX = 50_000
 
 /** Decides a command on overrides. `wallMs` dates the expiry, and `nowMs` is the time of the usage. */
 export function decideOverrideCommand(
@@ -100,7 +100,7 @@ function definitionOf(
   }
 }
 
-function countOverrides(limits: ReadonlyLimits<Limit>): number {
+export function countOverrides(limits: ReadonlyLimits<Limit>): number {
   let count = 0
   for (const [, { overrides }] of limits.entries()) count += overrides?.byKey.size ?? 0
   return count
