@@ -129,6 +129,13 @@ describe('on one broker', () => {
     expect([fill(a), b.freeBytes]).toEqual([filledBytes, expect.closeTo(freeBytes, -5)])
   })
 
+  it('keeps memory for stored responses while the state is above a small budget', () => {
+    const { pools } = createCluster()
+      .start(0, 2 * MB)
+      .lead('a', 10 * MB)
+    expect(pools.responses.freeBytes).toBe((0.15 * 2 * MB) / SERVICES.length)
+  })
+
   it('lets existing state grow after other services have borrowed its share', () => {
     const { a, b } = startAlone({}, 50)
     const queue = b.resource('queue')

@@ -8,6 +8,8 @@ import { MemoryReports, type ReportDependencies } from './service-memory-reports
 
 /** The part of its slice that a pool always has, and tries to keep free beyond its state. */
 const GUARANTEED_SHARE = 0.1
+/** On a small budget, that part would hold too few stored responses for the clients that delete state. */
+const RESPONSE_BYTES_MIN = 256 * 1024
 /** When the local claims have changed by this part of the budget, the broker recounts and reports at once. */
 const DRIFT_SHARE_MAX = 1 / 256
 /** The partitions of a topic that is younger than this count as empty until their leaders report. */
@@ -17,6 +19,7 @@ const NEW_TOPIC_MS = 5_000
 interface Claim {
   readonly sliceBytes: () => number
   readonly reservePercent: number
+  readonly bytesMin: number
   guaranteedBytes: number
   usedBytes: number
   grantedBytes: number
@@ -82,10 +85,11 @@ export class SharedServiceMemory {
     const partition: LedPartition = { claims: [], isLoaded: () => partitions.isLoaded(index), freeBytes: 0 }
     this.#led.set(`${service}:${index}`, partition)
     this.#isStale = true
-    return (sliceBytes, reservePercent) => {
+    return (sliceBytes, reservePercent, pool) => {
       const claim = {
         sliceBytes,
         reservePercent,
+        bytesMin: pool === 'responses' ? RESPONSE_BYTES_MIN : 0,
         guaranteedBytes: 0,
         usedBytes: 0,
         grantedBytes: 0,
@@ -163,7 +167,8 @@ export class SharedServiceMemory {
         unusedServicesBytes + Math.max(...brokers.map((id) => claimedByBroker.get(id) ?? 0))
       led.freeBytes = this.reports.discount(totalBytes - claimedBytes)
       for (const claim of led.claims) {
-        claim.guaranteedBytes = claim.sliceBytes() * guaranteedShare
+        const sliceBytes = claim.sliceBytes()
+        claim.guaranteedBytes = Math.max(sliceBytes * guaranteedShare, Math.min(sliceBytes, claim.bytesMin))
         this.#settle(led, claim)
       }
     }

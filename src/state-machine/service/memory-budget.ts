@@ -24,6 +24,7 @@ export interface MemoryConfig {
 export type MemoryLender = (
   sliceBytes: () => number,
   reservePercent: number,
+  pool: PoolName,
 ) => Required<Omit<PoolLimits, 'userPercent' | 'resourcePercent' | 'reject'>>
 
 /**
@@ -125,7 +126,7 @@ export class MemoryBudget {
     const lend = this.#config.lenderFor?.(partition)
     const open = (name: PoolName, reservePercent = 0) => {
       const limits = this.#limitsOf(name)
-      const loan = lend?.(limits.capacityBytes, reservePercent)
+      const loan = lend?.(limits.capacityBytes, reservePercent, name)
       // Buffers, caches and fencing tokens fill any capacity, so theirs is fixed. They still count against the budget.
       const isFixed = name === 'output' || name === 'cache' || name === 'fences'
       return new MemoryPool(

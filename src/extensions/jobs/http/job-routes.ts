@@ -64,14 +64,17 @@ export function jobRoutes(queues: QueueFacade): readonly HttpRoute[] {
     deleteJob: changeRoute('delete'),
     takeJobs,
     // A result above the limit is dropped, so a worker need not know the limit.
-    reportJobs: { ...reportJobs, valueLimit: () => ({ ...valueLimit(), bytes: VALUE_BYTES_CEILING }) },
+    reportJobs: { ...reportJobs, valueLimit: () => HIGHEST_VALUE_LIMIT },
   })
 }
 
 type LimitSource = Pick<QueueFacade['port'], 'featureLevel' | 'valueBytesMax'>
 type ValueLimit = ReturnType<NonNullable<HttpRoute['valueLimit']>>
 
+const HIGHEST_VALUE_LIMIT: ValueLimit = { bytes: VALUE_BYTES_CEILING, hint: 'pass a reference to the data' }
+
 function valueLimitOf({ featureLevel, valueBytesMax }: LimitSource): ValueLimit {
+  if (featureLevel >= LARGE_VALUES_LEVEL && valueBytesMax === VALUE_BYTES_CEILING) return HIGHEST_VALUE_LIMIT
   return featureLevel < LARGE_VALUES_LEVEL
     ? {
         bytes: SMALL_VALUE_BYTES_MAX,

@@ -43,6 +43,9 @@ import { chooseJobs, startEvents } from './limits/start-limits.ts'
 import { LEASE_BYTES, type Queue, type QueueStore } from './queue-store.ts'
 import { reportChanges } from './scheduled/run-reports.ts'
 
+/** The part of the memory of a queue's jobs that its leases may always add. */
+const LEASE_SHARE = 1 / 20
+
 const AT_MOST_ONCE_ADVICE =
   '. The job is at-most-once and may have run: check its effects before you retry it'
 
@@ -128,11 +131,13 @@ export class JobLeases {
   /** Returns how many more jobs a user may run, given the slots and the memory of the queue. */
   #countMax(queue: Queue, { user }: Lease, wantedCount: number): number {
     let countMax = Math.min(wantedCount, queue.leaseSlots.freeSlotsFor(user))
-    // Leases use the pool's reserve. Each user can run one job without it, so that a full queue always drains.
-    // The usage of a group's rate limit outlives the lease, so it must first expire.
+    // Leases use the pool's reserve. A queue that is above a lowered budget must drain too, so some always fit, and at
+    // least one of each user. The usage of a group's rate limit outlives the lease, so it must first expire.
     const usage = queue.rates.group_rate_limit
-    const countMin = queue.leaseSlots.of(user).usedBytes === 0 && !usage?.memoryBytes ? 1 : 0
     const jobBytes = LEASE_BYTES + (usage?.rowBytes ?? 0)
+    const isFirst = queue.leaseSlots.of(user).usedBytes === 0 && !usage?.memoryBytes
+    const heldBytes = queue.leases.size * LEASE_BYTES + (usage?.memoryBytes ?? 0)
+    const countMin = Math.max(Number(isFirst), (queue.jobs.memoryBytes * LEASE_SHARE - heldBytes) / jobBytes)
     while (countMax > countMin && !this.#queues.memoryOf(queue.stored).canGrow(countMax * jobBytes))
       countMax >>= 1
     return countMax

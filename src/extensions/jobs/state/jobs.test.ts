@@ -522,6 +522,16 @@ it.each([
   expect(counts().completed).toBeGreaterThan(10)
 })
 
+it('runs many jobs of a backlog that is above the memory budget, but not all', () => {
+  const memory = limitedMemory(20_000_000)
+  startQueue(memory)
+  for (let count = 0; count < 10; count++) enqueue(...many(1_000))
+  memory.state.add(20_000_000)
+  expect([take({ countMax: 10 }).length, take({ countMax: 10 }).length]).toEqual([10, 10])
+  take()
+  expect(counts().running).toBeLessThan(40)
+})
+
 it('keeps small completed jobs when waiting jobs fill the disk space', () => {
   startQueue(limitedMemory(1_000_000))
   for (let count = 0; count < 30; count++) {
