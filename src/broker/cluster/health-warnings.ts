@@ -231,6 +231,7 @@ export function almostFull(capacities: Iterable<Capacity>): Capacity[] {
   return [...found.values()]
 }
 
+/** Returns a warning for each capacity that is almost used up. */
 export function capacityWarnings(capacities: Iterable<Capacity>): HealthWarning[] {
   return almostFull(capacities).map(([label, used, max, setting]) => ({
     kind: 'capacity-almost-full',

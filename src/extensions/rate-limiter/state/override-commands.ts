@@ -100,6 +100,7 @@ function definitionOf(
   }
 }
 
+/** Returns the number of overrides of all limits in a domain. */
 export function countOverrides(limits: ReadonlyLimits<Limit>): number {
   let count = 0
   for (const [, { overrides }] of limits.entries()) count += overrides?.byKey.size ?? 0
