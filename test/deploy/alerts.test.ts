@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { STANDBY_METRICS } from '../../src/cli/backup/metrics-file.ts'
 import { jobService } from '../../src/extensions/jobs/service.ts'
+import { rateLimiterService } from '../../src/extensions/rate-limiter/service.ts'
 import { scheduler } from '../../src/extensions/scheduler/service.ts'
 import { webhooks } from '../../src/extensions/webhooks/service.ts'
 import { NetworkedCluster } from '../support/brokers/networked-cluster.ts'
@@ -98,7 +99,7 @@ it.skipIf(lacksTools('promtool') || findPostgres().missing)(
 )
 
 describe.skipIf(lacksTools('promtool'))('the alerts', () => {
-  const cluster = new NetworkedCluster(scheduler, jobService, webhooks)
+  const cluster = new NetworkedCluster(scheduler, jobService, webhooks, rateLimiterService)
   const rollingRestart: Snapshot[] = []
   /** By the number of brokers that are gone. */
   const outages: Snapshot[] = []

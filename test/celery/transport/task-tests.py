@@ -241,8 +241,8 @@ def test_priorities_and_routes(shop):
     shop.send("echo", queue="mail:high priority")
     with pytest.raises(InvalidRequestError, match="no declared queue receives routing key 'lost'"):
         shop.send("echo", exchange="topics", routing_key="lost")
-    with pytest.raises(PayloadTooLargeError, match="task echo .* pass a reference"):
-        shop.send("echo", os.urandom(300_000).hex())
+    with pytest.raises(PayloadTooLargeError, match="raise service.value.bytes.max, or pass a reference"):
+        shop.send("echo", "x" * 2**24)
     shop.worker()
 
     eventually(lambda: len(shop.starts()) == 4)

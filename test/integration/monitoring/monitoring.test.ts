@@ -5,6 +5,7 @@ import type { MetricFamily } from '../../../src/broker/metrics/metric-family.ts'
 import { STANDBY_METRICS } from '../../../src/cli/backup/metrics-file.ts'
 import { jobService } from '../../../src/extensions/jobs/service.ts'
 import { JOB_STATES } from '../../../src/extensions/jobs/state/job-commands.ts'
+import { rateLimiterService } from '../../../src/extensions/rate-limiter/service.ts'
 import { relayService } from '../../../src/extensions/relay/service.ts'
 import { scheduler } from '../../../src/extensions/scheduler/service.ts'
 import { webhooks } from '../../../src/extensions/webhooks/service.ts'
@@ -64,7 +65,11 @@ let families: readonly MetricFamily[]
 beforeAll(async () => {
   broker = await MemoryBroker.start(
     { 'http.listener': '127.0.0.1:0' },
-    { services: [scheduler.clone(), jobService.clone(), webhooks.clone(), relayService.clone()] },
+    {
+      services: [scheduler, jobService, webhooks, relayService, rateLimiterService].map((each) =>
+        each.clone(),
+      ),
+    },
   )
   const ofCommands = Object.entries(STANDBY_METRICS).map(
     ([name, help]): MetricFamily => ({ name, help, type: 'gauge', labels: [], read: () => [] }),
