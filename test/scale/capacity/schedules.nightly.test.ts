@@ -17,7 +17,7 @@ it('runs 50,000 schedules that enqueue jobs', { timeout: CAPACITY_TIMEOUT_MS }, 
   await call('PUT', '/v1/queues/reports', { retry: { attempts: 2, delay_ms: 0 } })
   // All schedules are due at the same times. A slow machine skips the runs that overlap, and so takes longer.
   const start = new Date(Date.now() + SCHEDULE_COUNT / 2).toISOString()
-  const pattern = `@every ${Math.ceil(SCHEDULE_COUNT / 1_000)}s`
+  const pattern = `@every ${Math.ceil(SCHEDULE_COUNT / 2_000)}s`
   for (const items of chunksOf(Array(SCHEDULE_COUNT).keys(), 200)) {
     const schedules = items.map((item) => ({
       id: `customer-report-${item}`,
