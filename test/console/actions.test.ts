@@ -356,7 +356,8 @@ test('a change of retention says how many records it deletes, and needs a confir
   expect(await retention()).toBe('2592000000')
   await ui.dialog.locator('[type=submit]').click()
   await ui.see('Config saved')
-  expect(await retention()).toBe('30')
+  // The notice of the first change can still be visible.
+  await expect.poll(retention, { timeout: 30_000 }).toBe('30')
 })
 
 test('says how many jobs a shorter retention deletes, and saves it only after a confirmation', async () => {
