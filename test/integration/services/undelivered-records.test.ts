@@ -63,10 +63,16 @@ async function warningsOf({ broker, client }: Member) {
   return (JSON.parse(results[0]!.configs[0]!.value!) as HealthReport).brokerWarnings
 }
 
+/** A manual clock runs deferred callbacks at once, so the worker sees a change only at its next poll, within 500 ms. */
+async function pause(id: string): Promise<void> {
+  await request('POST', `/webhooks/${id}/pause`)
+  await cluster.pass(1_000)
+}
+
 async function pausedWebhook(topic: string, settings: object = {}): Promise<void> {
   await cluster.createTopic(topic)
   await request('PUT', `/webhooks/${topic}`, { url: receiver.url, topics: [topic], ...settings })
-  await request('POST', `/webhooks/${topic}/pause`)
+  await pause(topic)
 }
 
 it('undelivered records outlast retention as dead letters, while their source topics are emptied', async () => {
@@ -146,7 +152,7 @@ it("a webhook's replay frees its limit although another webhook's older dead let
   await cluster.createTopic('events')
   for (const id of ['dead', 'recovered']) {
     await request('PUT', `/webhooks/${id}`, { url: receiver.url, topics: ['events'] })
-    await request('POST', `/webhooks/${id}/pause`)
+    await pause(id)
     await cluster.produce('events', id === 'dead' ? 'small' : 'x'.repeat(11_000))
     await untilStart('events', id === 'dead' ? 1 : 2)
   }
