@@ -6,7 +6,7 @@ import { silentLogger } from '../base/logger.ts'
 import type { Uuid } from '../base/uuid.ts'
 import type { Owner } from '../model/security/owner.ts'
 import { decodeRecords } from '../protocol/records.ts'
-import { ServiceRouter } from '../state-machine/service/host/service-router.ts'
+import { ServiceHost } from '../state-machine/service/host/service-host.ts'
 import { DEFAULT_SERVICE_SIZES } from '../state-machine/service/host/service-size-limits.ts'
 import { MemoryBudget, ONE_REPLICA } from '../state-machine/service/memory-budget.ts'
 import { messagePackCodec } from '../state-machine/service/message-pack-codec.ts'
@@ -48,7 +48,7 @@ async function hostMachine<Command, Event, Reply, Query>(
     userPercent: () => userPercent,
     resourcePercent: () => 100,
   }
-  const host = new ServiceRouter<Command, Event, Reply, Query>({
+  const host = new ServiceHost<Command, Event, Reply, Query>({
     name: 'test',
     topic: { ensure: async () => true, partitionCount: () => 1 },
     codec,
@@ -127,12 +127,12 @@ it('an unavailable target blocks only its own schedules, which resume when it re
     definition: { pattern: '@every 1s', target: { topic, value: VALUE } },
     endMs: null,
   }))
-  const put = host.submit('', { kind: 'put', schedules })
+  const put = host.port.submit('', { kind: 'put', schedules })
   await advance(30)
   expect(await put).toMatchObject({ kind: 'put' })
   expect(keys.healthy.length).toBeGreaterThanOrEqual(29)
   expect(host.status.blockedTargetCount()).toBe(1)
-  expect(await host.query('', { kind: 'show', id: 'dead' })).toMatchObject({
+  expect(await host.port.query('', { kind: 'show', id: 'dead' })).toMatchObject({
     state: { blockedReason: expect.stringContaining('output buffer') },
   })
   recover()
@@ -201,7 +201,7 @@ async function sharedScheduler(definitions: readonly ScheduleDefinition[]) {
   const put = (name: string, definition: ScheduleDefinition, index: number) => {
     const owner = { name } as Owner
     const schedules = [{ id: `${name}${index}`, definition, owner, endMs: null }]
-    void fixture.host.submit('', { kind: 'put', schedules })
+    void fixture.host.port.submit('', { kind: 'put', schedules })
   }
   put('ann', { pattern: '@every 1s', target: { topic: 'healthy' } }, 0)
   for (const [index, definition] of definitions.entries()) put('mallory', definition, index)
@@ -224,7 +224,11 @@ it('a burst of triggers does not fill the output buffer before the stalled targe
     { pattern: '@manually', target: { topic: 'dead', value: VALUE } },
   ])
   for (let count = 0; count < 100; count++)
-    void host.submit('', { kind: 'trigger', id: 'mallory0' }, undefined, undefined, 'mallory')
+    void host.port.submit(
+      '',
+      { kind: 'trigger', id: 'mallory0' },
+      { principal: { name: 'mallory', scope: null } },
+    )
   await advance(10)
   expect(keys.healthy.length).toBeGreaterThanOrEqual(9)
   expect([...host.partitions.machines()][0]!.outputBuffer.byteLength).toBeLessThan(OUTPUT_BYTES / 2)

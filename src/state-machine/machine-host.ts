@@ -1,7 +1,7 @@
 import { AssertionError } from '../base/assert.ts'
 import { TimeSlice } from '../base/time-slice.ts'
 import { withTimeout } from '../base/timing.ts'
-import type { ProcessorSettings } from './command-processor.ts'
+import type { CommandProcessor, ProcessorSettings } from './command-processor.ts'
 import type { ProducerIdentity } from './event-batcher.ts'
 import type { Caller, HostedMachine } from './hosted-machine.ts'
 import type { InternalTopic } from './internal-topic.ts'
@@ -36,8 +36,8 @@ const ENSURE_TOPIC_TIMEOUT_MS = 1_000
 type ForwardedRequest<Command, Query> = { readonly command: Command } | { readonly query: Query }
 
 /**
- * Runs one state machine for each partition of an internal topic that this broker leads. All commands and
- * queries go through the host, which routes them to a partition by key.
+ * Runs one state machine for each partition of an internal topic that this broker leads, and finds the
+ * processor or the broker for each request.
  */
 export class MachineHost<
   Command,
@@ -49,6 +49,7 @@ export class MachineHost<
 > {
   /** Counts the requests that were rejected because too many were pending. */
   readonly overloads: OverloadCounts = { queue: 0, share: 0 }
+  isClosed = false
   readonly #options: MachineHostOptions<Command, Event, Reply, Effect, MachineType>
   readonly #supervisors = new Map<
     number,
@@ -98,11 +99,12 @@ export class MachineHost<
 
   /** Makes a partition's state machine write a checkpoint and trim its log to at least `offset`. Repeat it until then. */
   checkpoint(partition: number, offset: number): void {
-    this.#supervisors.get(partition)?.checkpoint(offset)
+    this.processorOf(partition)?.checkpoint(offset)
   }
 
   /** Unloads all state machines. */
   close(): void {
+    this.isClosed = true
     for (const partition of [...this.#supervisors.keys()]) this.resign(partition)
   }
 
@@ -170,17 +172,14 @@ export class MachineHost<
     return partition !== null && this.#supervisors.has(partition)
   }
 
-  /**
-   * Submits a command to the state machine that owns `key`. If the command is forwarded to another broker,
-   * `client` names its queue (see `InternalTopic.forward`).
-   */
-  submit(
-    key: Route,
-    command: Command,
-    caller: Caller<Command> | null = null,
-    client?: string,
-  ): Promise<Reply | Rejected> {
-    return this.submitToPartition(this.partitionOf(key), command, caller, client)
+  /** Returns the processor of a partition, or null if this broker is not its leader. Do not keep it: a reload replaces it. */
+  processorOf(partition: number | null): CommandProcessor<Command, Event, Reply, Effect, Query> | null {
+    return partition === null ? null : (this.#supervisors.get(partition)?.processor ?? null)
+  }
+
+  /** Submits a command to the state machine that owns `key`. */
+  submit(key: Route, command: Command, caller: Caller<Command> | null = null): Promise<Reply | Rejected> {
+    return this.submitToPartition(this.partitionOf(key), command, caller)
   }
 
   /**
@@ -191,27 +190,25 @@ export class MachineHost<
     partition: number | null,
     command: Command,
     caller: Caller<Command> | null = null,
-    client?: string,
   ): Promise<Reply | Rejected> {
-    const supervisor = partition === null ? undefined : this.#supervisors.get(partition)
-    return supervisor?.submit(command, caller) ?? this.#forward(partition, { command }, client)
+    return this.processorOf(partition)?.submit(command, caller) ?? this.forward(partition, { command })
   }
 
   /** Runs a linearizable read on the state machine that owns `key`. */
-  query(key: Route, query: Query, client?: string): Promise<Reply | Rejected> {
-    return this.queryPartition(this.partitionOf(key), query, client)
+  query(key: Route, query: Query): Promise<Reply | Rejected> {
+    return this.queryPartition(this.partitionOf(key), query)
   }
 
   /** Runs a linearizable read on a partition's state machine. */
-  queryPartition(partition: number | null, query: Query, client?: string): Promise<Reply | Rejected> {
-    const supervisor = partition === null ? undefined : this.#supervisors.get(partition)
-    return supervisor?.query(query) ?? this.#forward(partition, { query }, client)
+  queryPartition(partition: number | null, query: Query): Promise<Reply | Rejected> {
+    return this.processorOf(partition)?.query(query) ?? this.forward(partition, { query })
   }
 
-  async #forward(
+  /** Sends a request to the broker that leads a partition. `client` names its queue: see `InternalTopic.forward`. */
+  async forward(
     partition: number | null,
     request: ForwardedRequest<Command, Query>,
-    client: string | undefined,
+    client?: string,
   ): Promise<Reply | Rejected> {
     const response = partition === null ? null : this.#options.topic.forward?.(partition, request, client)
     if (response === null || response === undefined) return { rejected: 'not-leader' }
@@ -228,14 +225,14 @@ export class MachineHost<
     request: unknown,
     connection: Pick<Caller<Command>, 'onClose'>,
   ): Promise<Reply | Rejected> {
-    const supervisor = this.#supervisors.get(partition)
-    if (supervisor === undefined) return { rejected: 'not-leader' }
+    const processor = this.processorOf(partition)
+    if (processor === null) return { rejected: 'not-leader' }
     const forwarded = request as ForwardedRequest<Command, Query>
-    if ('query' in forwarded) return supervisor.query(forwarded.query)
+    if ('query' in forwarded) return processor.query(forwarded.query)
     const cancellation = this.#options.cancellationOf?.(forwarded.command) ?? null
-    if (cancellation === null) return supervisor.submit(forwarded.command)
-    const unsubscribe = connection.onClose(() => void supervisor.submit(cancellation))
-    const reply = await supervisor.submit(forwarded.command)
+    if (cancellation === null) return processor.submit(forwarded.command)
+    const unsubscribe = connection.onClose(() => void this.processorOf(partition)?.submit(cancellation))
+    const reply = await processor.submit(forwarded.command)
     unsubscribe()
     return reply
   }
@@ -248,8 +245,9 @@ export class MachineHost<
   async submitToAll(command: Command): Promise<readonly Reply[] | Rejected> {
     const timeSlice = new TimeSlice(this.#options.environment)
     const pending: Promise<Reply | Rejected>[] = []
-    for (const supervisor of [...this.#supervisors.values()]) {
-      pending.push(supervisor.submit(command))
+    for (const partition of [...this.partitions]) {
+      const processor = this.processorOf(partition)
+      if (processor !== null) pending.push(processor.submit(command))
       if (timeSlice.isExpired) await timeSlice.next()
     }
     const replies: Reply[] = []
@@ -267,8 +265,7 @@ export class MachineHost<
     coordinatorEpoch: number,
     isCommit: boolean,
   ): Promise<Rejected | null> {
-    const supervisor = this.#supervisors.get(partition)
-    const result = supervisor?.endTransaction(producer, coordinatorEpoch, isCommit)
+    const result = this.processorOf(partition)?.endTransaction(producer, coordinatorEpoch, isCommit)
     return result ?? Promise.resolve({ rejected: 'not-leader' })
   }
 }

@@ -2,8 +2,7 @@ import { AssertionError } from '../base/assert.ts'
 import type { Timer } from '../base/environment.ts'
 import type { LogFields } from '../base/logger.ts'
 import { CommandProcessor, type ProcessorSettings } from './command-processor.ts'
-import type { ProducerIdentity } from './event-batcher.ts'
-import type { Caller, HostedMachine } from './hosted-machine.ts'
+import type { HostedMachine } from './hosted-machine.ts'
 import { ReplayError } from './log-replay.ts'
 import { type MachineLog, TransientLogError } from './machine-log.ts'
 import type { Rejected } from './pending-requests.ts'
@@ -77,6 +76,11 @@ export class MachineSupervisor<
    */
   get machine(): MachineType | null {
     return this.#processor?.isLoaded ? this.#machine : null
+  }
+
+  /** The processor of the current instance, which rejects requests unless it is serving. Null before the first load. */
+  get processor(): CommandProcessor<Command, Event, Reply, Effect, Query> | null {
+    return this.#processor
   }
 
   get log(): MachineLog {
@@ -165,30 +169,6 @@ export class MachineSupervisor<
           logger.error(`failed to load the ${name}`, { ...logFields, error: String(error) })
       })
     })
-  }
-
-  /** Submits a command to the current state machine instance. Resolves when the result is committed. */
-  submit(command: Command, caller: Caller<Command> | null = null): Promise<Reply | Rejected> {
-    return this.#processor?.submit(command, caller) ?? Promise.resolve({ rejected: 'loading' })
-  }
-
-  /** Runs a linearizable read on the current state machine instance. */
-  query(query: Query): Promise<Reply | Rejected> {
-    return this.#processor?.query(query) ?? Promise.resolve({ rejected: 'loading' })
-  }
-
-  checkpoint(offset: number): void {
-    this.#processor?.checkpoint(offset)
-  }
-
-  /** Writes a transaction marker to the log. Resolves to null once the marker is committed. */
-  endTransaction(
-    producer: ProducerIdentity,
-    coordinatorEpoch: number,
-    isCommit: boolean,
-  ): Promise<Rejected | null> {
-    const result = this.#processor?.endTransaction(producer, coordinatorEpoch, isCommit)
-    return result ?? Promise.resolve({ rejected: 'loading' })
   }
 
   /** Unloads the state machine permanently, because this broker is no longer the leader. */

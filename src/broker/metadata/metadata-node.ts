@@ -470,7 +470,7 @@ export class MetadataNode {
     }
     const outcome = this.#rejectVoterRemoval(command)
     if (outcome !== null) return { outcome, endOffset: this.#appliedEndOffset }
-    const reply = await leadership.submit(command)
+    const reply = (await leadership.processor?.submit(command)) ?? ({ rejected: 'loading' } as const)
     return 'rejected' in reply ? reply : { outcome: reply, endOffset: this.#appliedEndOffset }
   }
 

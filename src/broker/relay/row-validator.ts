@@ -21,13 +21,13 @@ import type { OutboxCommand, OutboxQuery, OutboxReply } from '../../model/broker
 import { ORDERING_HEADER, type RelayedRecord, ROW_BODY_BYTES_MAX } from '../../model/formats/outbox-rows.ts'
 import type { Owner } from '../../model/security/owner.ts'
 import { textHeader } from '../../protocol/record-fields.ts'
-import type { ServicePort } from '../../state-machine/service/define-service.ts'
 import type {
   RelayedRow,
   RelayPort,
   RowError,
   RowKind,
 } from '../../state-machine/service/requests/relayed-rows.ts'
+import type { ServicePort } from '../../state-machine/service/service-port.ts'
 import { isInternalTopic } from '../metadata/internal-topics.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
 

@@ -23,7 +23,6 @@ import {
 import type {
   BuiltInService,
   RunningService,
-  ServicePort,
   ServiceSources,
 } from '../../state-machine/service/define-service.ts'
 import { lazyService, prepareErasure } from '../../state-machine/service/define-service.ts'
@@ -36,6 +35,7 @@ import type {
   PartitionId,
   SourceRecord,
 } from '../../state-machine/service/service-machine.ts'
+import type { ServicePort } from '../../state-machine/service/service-port.ts'
 import { TIMER_BLOCK_BYTES } from '../../state-machine/timers/timer-block-store.ts'
 import { TimerService } from '../../state-machine/timers/timer-service.ts'
 import { TIMER_SPILL_FILE_NAME } from '../../storage/files/file-names.ts'

@@ -1,7 +1,7 @@
 import { groupBy } from '../../base/collections.ts'
 import type { HttpRequest } from '../../endpoint/http-route.ts'
 import { isRejected } from '../../state-machine/pending-requests.ts'
-import type { ServicePort } from '../../state-machine/service/define-service.ts'
+import type { ServicePort } from '../../state-machine/service/service-port.ts'
 import type { JobReply, QueueLookup } from '../jobs/state/job-commands.ts'
 import type { ScheduleTarget } from './definition.ts'
 import { targetLabel } from './state/schedules/target-status.ts'

@@ -1,5 +1,5 @@
 import { sleep } from '../../base/timing.ts'
-import type { ServicePort } from '../../state-machine/service/define-service.ts'
+import type { ServicePort } from '../../state-machine/service/service-port.ts'
 import type { ServiceWorker, WorkerContext } from '../../state-machine/service/service-worker.ts'
 import type { ScheduleQuery, SchedulerCommand, SchedulerReply } from './state/commands.ts'
 import type { SchedulerMachine } from './state/scheduler-machine.ts'

@@ -1,34 +1,26 @@
 import { assert } from '../../base/assert.ts'
-import type { Environment } from '../../base/environment.ts'
-import type { HttpSender } from '../../base/http-sender.ts'
 import type { GrpcMethod } from '../../endpoint/grpc-method.ts'
-import { defineProblems, failWith } from '../../endpoint/http-problem.ts'
-import type { HttpRequest, HttpRoute } from '../../endpoint/http-route.ts'
+import type { HttpRoute } from '../../endpoint/http-route.ts'
 import type { RespCommand, RespInfoSource } from '../../endpoint/resp-command.ts'
 import type { LockTokenLookup, LockTokenRange } from '../../model/broker/fencing-token.ts'
-import type { Isolation } from '../../model/broker/isolation.ts'
-import { VALUE_BYTES_DEFAULT } from '../../model/broker/large-values.ts'
 import type { LinkedService } from '../../model/broker/link.ts'
-import type { Redelivery, RedeliveryResult, RedriveProgress } from '../../model/broker/redrive.ts'
+import type { Redelivery, RedeliveryResult } from '../../model/broker/redrive.ts'
 import type { Authenticator } from '../../model/security/access-control.ts'
-import { Keyring } from '../../model/security/keyring.ts'
 import type { Owner } from '../../model/security/owner.ts'
 import type { Permission } from '../../model/security/permissions.ts'
 import type { ServiceManifest } from '../../model/service-manifest.ts'
 import type { SourceConfig } from '../../model/service-topic-option.ts'
-import { partitionOfKey, type Route } from '../partition-of-key.ts'
+import type { Route } from '../partition-of-key.ts'
 import { isRejected, type Rejected } from '../pending-requests.ts'
 import type { EventCodec } from '../state-machine.ts'
-import type { ServiceRouterOptions } from './host/service-router.ts'
-import { ServiceRouter } from './host/service-router.ts'
-import { authorizedTopics } from './input/authorized-topics.ts'
+import type { ServiceHostOptions } from './host/service-host.ts'
+import { ServiceHost } from './host/service-host.ts'
 import type { DigestFactory } from './input/source-digest.ts'
-import type { SourceTopics } from './input/source-topics.ts'
-import { type LinkCapability, type LinkHandler, NO_LINKS, type ServiceLinks } from './linked-resource.ts'
+import type { LinkCapability, LinkHandler } from './linked-resource.ts'
 import { MemoryBudget, type MemoryConfig, type MemorySplit, type ReplicaCounts } from './memory-budget.ts'
-import type { RelayCommand, RelayPort, RowKind } from './requests/relayed-rows.ts'
-import { type DefinitionRequest, type ServiceAccess, UNRESTRICTED_ACCESS } from './service-access.ts'
-import type { EffectRecord, MachineFactory, PartitionId, ServiceMachine } from './service-machine.ts'
+import type { RowKind } from './requests/relayed-rows.ts'
+import type { MachineFactory, PartitionId, ServiceMachine } from './service-machine.ts'
+import { type CommandOrigin, type PeerPort, ServicePort } from './service-port.ts'
 import type { ServiceWorker, WorkerContext } from './service-worker.ts'
 import type { ServiceMetric } from './status/service-metric.ts'
 
@@ -178,215 +170,6 @@ export interface PortalApi {
   readonly authenticator: Authenticator
 }
 
-const problem = defineProblems({ 'not-ready': { status: 503, title: 'Service unavailable' } })
-
-/** The client request behind a command: an `HttpRequest`, or `{ principal }` for a Redis or gRPC client. */
-export type CommandOrigin = Pick<HttpRequest, 'principal' | 'idempotency' | 'fence'>
-
-/**
- * The entry point through which HTTP, gRPC and Redis endpoints reach a service's state machines. Before the
- * service starts and after it stops, requests are rejected as 'loading' or 'not-leader'.
- */
-export class ServicePort<Command, Reply, Query = never> {
-  /** The links to other clusters, and this cluster's identity. */
-  links: ServiceLinks = NO_LINKS
-  /** Undefined before the service starts. */
-  redriveProgress?: RedriveProgress | undefined
-  #router: AttachedRouter<Command, Reply, Query> | null = null
-  #sourceTopics: SourceTopics | null = null
-  #sender: HttpSender | null = null
-  #access: ServiceAccess | null = null
-  #keyring = new Keyring()
-  #validateRecord: ServiceDependencies['validateRecord']
-  #featureLevel: ServiceDependencies['featureLevel']
-  #valueBytesMax: ServiceDependencies['valueBytesMax']
-  #isolation: Isolation | undefined
-  #portalUrl: ServiceDependencies['portalUrl']
-  #peerOf: ServiceDependencies['peerOf']
-
-  /**
-   * Submits a command to the state machine that owns `key`, and resolves when the result is committed.
-   *
-   * If `request` has an Idempotency-Key, the command runs once and retries get the same reply. If `request`
-   * has a fencing token, the command runs only if no later holder of the lock is known.
-   * @throws ProblemError if the Idempotency-Key or the fencing token is rejected
-   */
-  submit(key: Route, command: Command, request: CommandOrigin | null = null): Promise<Reply | Rejected> {
-    const principal = request?.principal.name
-    const result = this.#router?.submit(key, command, request?.idempotency, request?.fence, principal)
-    return result ?? Promise.resolve({ rejected: 'loading' })
-  }
-
-  /** See `ServiceRouter.relay`. */
-  relay(partition: number, command: RelayCommand): ReturnType<RelayPort['relay']> {
-    return this.#router?.relay?.(partition, command) ?? Promise.resolve({ rejected: 'loading' })
-  }
-
-  /**
-   * Checks that the client has every permission that a definition needs, and returns the owner to store with
-   * it.
-   * @throws ProblemError with status 403 if a permission is missing, or 503 if the service is not hosted yet
-   */
-  authorize(request: DefinitionRequest, permissions: readonly Permission[]): Owner | undefined {
-    if (this.#access === null) failWith(problem('not-ready', 'the broker is starting: try again'))
-    return this.#access.authorize(request, permissions)
-  }
-
-  /** See `ClientAccess.credentialIdOf`. */
-  credentialIdOf({ principal }: DefinitionRequest): string | undefined {
-    return this.#access?.clientAccess.credentialIdOf(principal)
-  }
-
-  /** See `ClientAccess.hasDenyRule`. Returns true while the service is not hosted yet. */
-  hasDenyRule(client: Owner | undefined, permission: Permission): boolean {
-    return this.#access?.clientAccess.hasDenyRule(client, permission) ?? true
-  }
-
-  /**
-   * Runs a linearizable read on the state machine that owns `key`. Pass `request` for an expensive query, so
-   * that forwarding it delays only that user.
-   */
-  query(key: Route, query: Query, request: CommandOrigin | null = null): Promise<Reply | Rejected> {
-    return (
-      this.#router?.query(key, query, request?.principal.name) ?? Promise.resolve({ rejected: 'loading' })
-    )
-  }
-
-  /**
-   * Resolves to true if the service's topic is confirmed not to exist. The first command creates the topic,
-   * so no broker has run a command yet.
-   */
-  isUnused(): Promise<boolean> {
-    return this.#router?.isUnused() ?? Promise.resolve(false)
-  }
-
-  /** The number of the service's partitions. It is the same on every broker, and never changes. */
-  get partitionCount(): number {
-    return this.#router?.partitionCount ?? 1
-  }
-
-  /** The number of commands and queries so far whose partition this broker did not lead. */
-  get forwardedCount(): number {
-    return this.#router?.forwardedCount ?? 0
-  }
-
-  /** Whether this broker is cut off from its cluster. Another broker can then probably serve a rejected request. */
-  get isIsolated(): boolean {
-    return this.#isolation?.isIsolated ?? false
-  }
-
-  /** The numbers of all partitions, for a request that each of them must serve. */
-  get allPartitions(): readonly number[] {
-    return Array.from({ length: this.partitionCount }, (_, partition) => partition)
-  }
-
-  /** Returns the partition that owns a routing key. */
-  partitionOf(key: string): number {
-    return partitionOfKey(key, this.partitionCount)
-  }
-
-  /** The topics that the service consumes, or null before the service starts. */
-  get sourceTopics(): SourceTopics | null {
-    return this.#sourceTopics
-  }
-
-  /** Returns true if this broker leads the partition that owns `key`. */
-  isLeaderFor(key: Route): boolean {
-    return this.#router?.isLeaderFor(key) ?? false
-  }
-
-  /**
-   * The broker's clock, timers and randomness, for endpoints that have their own state. Null before the
-   * service starts.
-   */
-  get environment(): Environment | null {
-    return this.#router?.environment ?? null
-  }
-
-  /** The memory that the service may use for a cache on this broker. Unlimited before the service starts. */
-  get cacheBytes(): number {
-    return this.#router?.budget?.cacheBytes ?? Number.POSITIVE_INFINITY
-  }
-
-  /** The client for outbound HTTP requests, or null before the service starts. */
-  get sender(): HttpSender | null {
-    return this.#sender
-  }
-
-  /** Encrypts secrets before they are submitted. It has no keys until the service is hosted. */
-  get keyring(): Keyring {
-    return this.#keyring
-  }
-
-  /**
-   * Returns the error that a producer would get for breaking a service's record format in `topic`. Returns null if
-   * the record is valid or the topic is unknown. The output buffer does not check this, because it cannot
-   * report errors.
-   */
-  validateRecord(topic: string, record: EffectRecord): string | null {
-    return this.#validateRecord?.(topic, record) ?? null
-  }
-
-  /** The cluster's feature level, as this broker knows it. Unlike a state machine's check, it also protects an older leader. */
-  get featureLevel(): number {
-    return this.#featureLevel?.() ?? 1
-  }
-
-  /** The current `service.value.bytes.max`. Brokers below feature level 2 support only their own, smaller limits. */
-  get valueBytesMax(): number {
-    return this.#valueBytesMax?.() ?? VALUE_BYTES_DEFAULT
-  }
-
-  /** The URL at which customers reach the webhook portal, without a final slash, or null if none is configured. */
-  get portalUrl(): string | null {
-    return this.#portalUrl?.() ?? null
-  }
-
-  /** Returns the port for queries to another service, or undefined if the broker does not host that service. */
-  peerOf<PeerReply, PeerQuery>(service: string): PeerPort<PeerReply, PeerQuery> | undefined {
-    return this.#peerOf?.(service) as PeerPort<PeerReply, PeerQuery> | undefined
-  }
-
-  /** Connects the port to the router that handles its requests from now on. */
-  attach(
-    router: AttachedRouter<Command, Reply, Query>,
-    dependencies: Partial<
-      Pick<
-        ServiceDependencies,
-        | 'access'
-        | 'sourceTopics'
-        | 'sender'
-        | 'keyring'
-        | 'validateRecord'
-        | 'featureLevel'
-        | 'valueBytesMax'
-        | 'portalUrl'
-        | 'peerOf'
-        | 'links'
-        | 'redriveProgress'
-        | 'isolation'
-      >
-    > = {},
-  ): void {
-    this.#router = router
-    this.#access = dependencies.access ?? UNRESTRICTED_ACCESS
-    this.#sourceTopics =
-      dependencies.sourceTopics === undefined
-        ? null
-        : authorizedTopics(dependencies.sourceTopics, this.#access)
-    this.#sender = dependencies.sender ?? null
-    this.#keyring = dependencies.keyring ?? this.#keyring
-    this.#validateRecord = dependencies.validateRecord
-    this.#featureLevel = dependencies.featureLevel
-    this.#valueBytesMax = dependencies.valueBytesMax
-    this.#isolation = dependencies.isolation
-    this.#portalUrl = dependencies.portalUrl
-    this.#peerOf = dependencies.peerOf
-    this.links = dependencies.links ?? NO_LINKS
-    this.redriveProgress = dependencies.redriveProgress
-  }
-}
-
 /**
  * The view of `ServicePort` for HTTP routes. `submit` requires the originating request, so that its
  * Idempotency-Key and fencing token are always enforced.
@@ -422,37 +205,12 @@ export interface RoutePort<Command, Reply, Query = never>
   submit(key: Route, command: Command, request: CommandOrigin | null): Promise<Reply | Rejected>
 }
 
-/** The view of `ServicePort` for other services. They change its state only through the output buffer. */
-type PeerPort<Reply = unknown, Query = never> = Pick<
-  ServicePort<never, Reply, Query>,
-  'query' | 'isUnused' | 'partitionOf'
->
-
-/** The parts of `ServiceRouter` that a `ServicePort` uses. */
-type AttachedRouter<Command, Reply, Query> = Pick<
-  ServiceRouter<Command, never, Reply, Query>,
-  'environment' | 'isUnused' | 'isLeaderFor' | 'submit' | 'query'
-> & {
-  readonly budget?: MemoryBudget
-  readonly partitionCount?: number
-  readonly forwardedCount?: number
-  readonly relay?: RelayPort['relay']
-}
-
 /** The dependencies that a broker provides when it starts a built-in service. */
 interface ServiceDependencies
-  extends Omit<ServiceRouterOptions<never, never, never, never>, 'name' | 'codec' | 'createMachine'> {
+  extends Omit<ServiceHostOptions<never, never, never, never>, 'name' | 'codec' | 'createMachine'> {
   readonly memory: MemoryConfig
   /** See `MemoryBudget`. Default: one broker holds every partition. */
   readonly replicaCounts?: () => ReplicaCounts
-  readonly isolation?: Isolation
-  /** See `ServicePort.valueBytesMax`. */
-  readonly valueBytesMax?: () => number
-  /** See `ServicePort.portalUrl`. */
-  readonly portalUrl?: (() => string | null) | undefined
-  readonly peerOf?: ((service: string) => PeerPort | undefined) | undefined
-  readonly links?: ServiceLinks
-  readonly redriveProgress?: RedriveProgress | undefined
 }
 
 /**
@@ -483,7 +241,7 @@ export interface TypedService<Command, Event, Reply, Query> extends BuiltInServi
 }
 
 /** The operations through which a broker controls and monitors a built-in service that it has started. */
-export type RunningService = Omit<ServiceRouter<unknown, unknown, unknown, unknown>, 'submit' | 'query'>
+export type RunningService = ServiceHost<unknown, unknown, unknown, unknown>
 
 /** Creates a built-in service from its manifest and its code. */
 export function defineService<
@@ -580,25 +338,27 @@ function createService<Command, Event, Reply, Query>(
     },
     open(dependencies) {
       const { replicaCounts = () => ({ perBroker: partitionCount, perHost: partitionCount }) } = dependencies
-      const router = new ServiceRouter<Command, Event, Reply, Query>({
-        plannedPartitionCount: () => partitionCount,
-        ...dependencies,
-        name,
-        metrics,
-        userPercent: dependencies.memory.userPercent,
-        budget: new MemoryBudget(name, replicaCounts, dependencies.memory, manifest.memorySplit),
-        codec: {
-          encode: (event) => code().codec.encode(event),
-          decode: (...args) => code().codec.decode(...args),
+      const host = new ServiceHost<Command, Event, Reply, Query>(
+        {
+          plannedPartitionCount: () => partitionCount,
+          ...dependencies,
+          name,
+          metrics,
+          userPercent: dependencies.memory.userPercent,
+          budget: new MemoryBudget(name, replicaCounts, dependencies.memory, manifest.memorySplit),
+          codec: {
+            encode: (event) => code().codec.encode(event),
+            decode: (...args) => code().codec.decode(...args),
+          },
+          createMachine: (...args) => code().createMachine(...args),
+          cancellationOf: (command) => code().cancellationOf?.(command) ?? null,
+          // A broker can send a command while the code is loading. The other callbacks need a led partition.
+          isBackground: (command) => loaded?.isBackground?.(command) ?? false,
+          startWorker: (machine, context) => code().startWorker?.(machine, context, port),
         },
-        createMachine: (...args) => code().createMachine(...args),
-        cancellationOf: (command) => code().cancellationOf?.(command) ?? null,
-        // A broker can send a command while the code is loading. The other callbacks need a led partition.
-        isBackground: (command) => loaded?.isBackground?.(command) ?? false,
-        startWorker: (machine, context) => code().startWorker?.(machine, context, port),
-      })
-      port.attach(router, dependencies)
-      return router as RunningService
+        port,
+      )
+      return host as RunningService
     },
     clone: () => createService(manifest, codeOrLoader),
   }

@@ -4,7 +4,7 @@ import type { ClusterHealth } from '../../../sdk/javascript/src/client.ts'
 import { relayManifest } from '../../../src/extensions/relay/manifest.ts'
 import { relayService } from '../../../src/extensions/relay/service.ts'
 import { lazyService } from '../../../src/state-machine/service/define-service.ts'
-import { ServiceRouter } from '../../../src/state-machine/service/host/service-router.ts'
+import { ServicePort } from '../../../src/state-machine/service/service-port.ts'
 import { passwordOf } from '../../support/brokers/multi-auth-broker.ts'
 import { jsonOf, runCli, runCliOnClock } from '../../support/clients/run-cli.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'
@@ -165,7 +165,7 @@ it('warnings do not block a rolling restart or a drain', async () => {
 it('reports outboxes as unknown, without a long wait, if their service does not respond', async () => {
   const { cluster, call, relay, warnings, cli } = await start()
   await relay.contact()
-  const query = vi.spyOn(ServiceRouter.prototype, 'query').mockReturnValue(new Promise(() => {}))
+  const query = vi.spyOn(ServicePort.prototype, 'query').mockReturnValue(new Promise(() => {}))
   onTestFinished(() => query.mockRestore())
   const startMs = cluster.environment.monotonicMs()
   expect(jsonOf(await cli('cluster health --json'))).toMatchObject([{ healthy: true, outboxes: null }])

@@ -4,7 +4,7 @@ import { encodeBatch } from '../../../src/protocol/records.ts'
 import { partitionOfKey } from '../../../src/state-machine/partition-of-key.ts'
 import type { Rejected } from '../../../src/state-machine/pending-requests.ts'
 import type { InternalEvent } from '../../../src/state-machine/service/adapter/adapter-event.ts'
-import { ServiceRouter } from '../../../src/state-machine/service/host/service-router.ts'
+import { ServiceHost } from '../../../src/state-machine/service/host/service-host.ts'
 import { DEFAULT_SERVICE_SIZES } from '../../../src/state-machine/service/host/service-size-limits.ts'
 import { type SourceConsumers, SourceReader } from '../../../src/state-machine/service/input/source-reader.ts'
 import type {
@@ -30,7 +30,7 @@ import { type LeaderLog, MachinePartition } from './state-machine-partition.ts'
 import { simpleTimerQueues } from './timer-queues.ts'
 import { TargetTopics } from './topics.ts'
 
-type Host = ServiceRouter<WordCommand, WordEvent, WordReply, WordQuery>
+type Host = ServiceHost<WordCommand, WordEvent, WordReply, WordQuery>
 
 /** Settings that are drawn once per run, so that different runs stress different features. */
 interface RunProfile {
@@ -146,7 +146,7 @@ export class EffectsSimulation {
   }
 
   #newHost(): Host {
-    return new ServiceRouter<WordCommand, WordEvent, WordReply, WordQuery>({
+    return new ServiceHost<WordCommand, WordEvent, WordReply, WordQuery>({
       name: 'word count',
       topic: { ensure: async () => true, partitionCount: () => MACHINES },
       codec: wordCodec,
@@ -251,10 +251,10 @@ export class EffectsSimulation {
       const dueMs = this.clock.wallMs() + this.random.below(500)
       // A burst of timers produces more than a small batch.
       for (let count = this.random.chance(0.02) ? 12 : 1; count > 0; count--)
-        void host.submit(word, { kind: 'later', word, dueMs })
+        void host.port.submit(word, { kind: 'later', word, dueMs })
     } else if (kind === 1) {
       const to = this.random.pick(WORDS.filter((one) => partitionOfKey(one, MACHINES) === partition))
-      if (to !== word) void host.submit(word, { kind: 'move', word, to })
+      if (to !== word) void host.port.submit(word, { kind: 'move', word, to })
     } else {
       const by = this.random.chance(0.5) ? 1 : -1
       const number = this.#nextName++
@@ -273,9 +273,9 @@ export class EffectsSimulation {
   ): Promise<void> {
     const { word, why } = command
     const idempotency = { key: String(Math.floor(number / USERS)), requestHash: '' }
-    const user = `user ${number % USERS}`
+    const principal = { name: `user ${number % USERS}`, scope: null }
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-      const reply = await this.hostOf(partition).submit(word, command, idempotency, undefined, user)
+      const reply = await this.hostOf(partition).port.submit(word, command, { principal, idempotency })
       if (!('rejected' in reply)) return this.oracle.acknowledged(partition, why)
       await new Promise<void>((resolve) => this.clock.setTimer(this.random.below(1_000), resolve))
     }

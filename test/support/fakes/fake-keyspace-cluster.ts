@@ -6,14 +6,15 @@ import { KeyspaceRouter } from '../../../src/extensions/keyspace/router/keyspace
 import type {
   KeyspaceCommand,
   KeyspacePort,
+  KeyspaceQuery,
   KeyspaceReply,
 } from '../../../src/extensions/keyspace/state/keyspace-command.ts'
 import { type KeyspaceEvent, keyspaceCodec } from '../../../src/extensions/keyspace/state/keyspace-event.ts'
 import { BrokerState, KeyspaceMachine } from '../../../src/extensions/keyspace/state/keyspace-machine.ts'
 import { ANONYMOUS } from '../../../src/model/security/access-control.ts'
-import { ServicePort } from '../../../src/state-machine/service/define-service.ts'
 import { unlimitedMemory } from '../../../src/state-machine/service/memory-budget.ts'
 import type { DenialOf } from '../../../src/state-machine/service/service-access.ts'
+import { fakeServicePort } from './fake-service-port.ts'
 
 /** A keyspace leader, its log and the router of another broker, on a manual clock. */
 export class FakeKeyspaceCluster {
@@ -32,7 +33,7 @@ export class FakeKeyspaceCluster {
   denialOf: DenialOf = () => null
   /** Each entry replaces the delivery of one attempt, other than a poll. */
   readonly faults: ((command: KeyspaceCommand) => KeyspaceReply | Promise<KeyspaceReply>)[] = []
-  readonly port: KeyspacePort = new ServicePort()
+  readonly port = this.createPort()
   readonly #router = new KeyspaceRouter(this.port)
   readonly #memory: typeof unlimitedMemory
   readonly #timers = new Map<string, Timer>()
@@ -42,20 +43,26 @@ export class FakeKeyspaceCluster {
 
   constructor(memory = unlimitedMemory) {
     this.#memory = memory
-    this.port.attach(
+    this.failOver()
+  }
+
+  /** Returns the port of a further broker. */
+  createPort(): KeyspacePort {
+    return fakeServicePort<KeyspaceCommand, KeyspaceReply, KeyspaceQuery>(
       {
         environment: this.environment,
+        featureLevel: () => this.featureLevel,
+        valueBytesMax: () => this.valueBytesMax,
+      },
+      {
         isUnused: async () => this.isUnused,
-        isLeaderFor: () => false,
         query: async () => ({ rejected: 'unavailable' }),
         submit: async (_key, command) =>
           command.kind === 'lease-poll'
             ? this.#poll(command)
             : (this.faults.shift()?.(command) ?? this.deliver(command)),
       },
-      { featureLevel: () => this.featureLevel, valueBytesMax: () => this.valueBytesMax },
     )
-    this.failOver()
   }
 
   /** Builds a new leader from the log, after `downtimeMs` without one. */

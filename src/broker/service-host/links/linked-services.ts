@@ -179,7 +179,7 @@ class Resource implements LinkedResource {
   }
 
   get isSyncedHere(): boolean {
-    return this.isDelegated || this.linkable.host.isLeaderFor(this.name)
+    return this.isDelegated || this.linkable.host.port.isLeaderFor(this.name)
   }
 
   get #isPaused(): boolean {

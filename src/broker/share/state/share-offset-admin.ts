@@ -5,8 +5,8 @@ import { sleep, withTimeout } from '../../../base/timing.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import { WRITE_FENCED_MESSAGE } from '../../../model/broker/write-fence.ts'
 import { type ApiError, apiError } from '../../../protocol/error-codes.ts'
-import type { CommandOrigin } from '../../../state-machine/service/define-service.ts'
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
+import type { CommandOrigin } from '../../../state-machine/service/service-port.ts'
 import type { ShareStateClient } from './share-state-client.ts'
 import {
   type LogRange,

@@ -1,6 +1,6 @@
 import { LogThrottle } from '../../../base/log-throttle.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
-import type { CommandOrigin } from '../../../state-machine/service/define-service.ts'
+import type { CommandOrigin } from '../../../state-machine/service/service-port.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { DeadLetterRetention } from './dead-letter-retention.ts'
 import { DeadLetterRouter } from './dead-letter-router.ts'

@@ -1,6 +1,6 @@
 import type { Environment } from '../../../base/environment.ts'
 import type { Logger } from '../../../base/logger.ts'
-import type { ServicePort } from '../../../state-machine/service/define-service.ts'
+import type { ServicePort } from '../../../state-machine/service/service-port.ts'
 import type { BrokerOptions } from '../../options/broker-options.ts'
 import type { HostedServices } from '../../service-host/hosted-services.ts'
 import type { LeaderRouting, PartitionLeaderQuery } from '../../service-host/partition-leader-query.ts'

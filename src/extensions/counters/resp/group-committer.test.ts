@@ -1,22 +1,22 @@
 import { expect, it } from 'vitest'
+import { fakeServicePort } from '../../../../test/support/fakes/fake-service-port.ts'
 import { settled } from '../../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
 import { ANONYMOUS } from '../../../model/security/access-control.ts'
-import { ServicePort } from '../../../state-machine/service/define-service.ts'
 import type { CounterChange } from '../state/counter-change-batch.ts'
 import type { CounterCommand, CounterQuery, CounterReply } from '../state/counter-command.ts'
 import { GroupCommitter } from './group-committer.ts'
 
 it('submits grouped changes as one command and returns a result for each', async () => {
-  const port = new ServicePort<CounterCommand, CounterReply, CounterQuery>()
   const environment = new ManualEnvironment()
-  port.attach({
-    isUnused: async () => false,
-    environment,
-    isLeaderFor: () => true,
-    query: async () => ({ rejected: 'not-leader' }),
-    submit: async () => ({ changed: [{ value: 7 }, { error: 'not-found' }] }),
-  })
+  const port = fakeServicePort<CounterCommand, CounterReply, CounterQuery>(
+    { environment },
+    {
+      isLeaderFor: () => true,
+      query: async () => ({ rejected: 'not-leader' }),
+      submit: async () => ({ changed: [{ value: 7 }, { error: 'not-found' }] }),
+    },
+  )
   const group = new GroupCommitter(port, environment, 0)
   const responses: unknown[] = []
   const enqueue = (change: CounterChange) =>
@@ -41,22 +41,22 @@ it('submits grouped changes as one command and returns a result for each', async
  */
 function createFixture() {
   const environment = new ManualEnvironment()
-  const port = new ServicePort<CounterCommand, CounterReply, CounterQuery>()
   const batchSizes: number[] = []
   const responses: (() => void)[] = []
-  port.attach({
-    isUnused: async () => false,
-    environment,
-    isLeaderFor: () => true,
-    query: async () => ({ value: null, offsets: null, window: null }),
-    submit: (_key, command) => {
-      const count = command.kind === 'change' ? command.changes.length : 0
-      batchSizes.push(count)
-      return new Promise((resolve) => {
-        responses.push(() => resolve({ changed: Array.from({ length: count }, () => ({ value: 1 })) }))
-      })
+  const port = fakeServicePort<CounterCommand, CounterReply, CounterQuery>(
+    { environment },
+    {
+      isLeaderFor: () => true,
+      query: async () => ({ value: null, offsets: null, window: null }),
+      submit: (_key, command) => {
+        const count = command.kind === 'change' ? command.changes.length : 0
+        batchSizes.push(count)
+        return new Promise((resolve) => {
+          responses.push(() => resolve({ changed: Array.from({ length: count }, () => ({ value: 1 })) }))
+        })
+      },
     },
-  })
+  )
   const group = new GroupCommitter(port, environment, 0)
   let completedCount = 0
   const enqueue = (count: number): void =>

@@ -1,7 +1,7 @@
 import type { ByteString, Reply } from '../../../endpoint/resp-reply.ts'
 import type { Owner } from '../../../model/security/owner.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
-import type { ServicePort } from '../../../state-machine/service/define-service.ts'
+import type { ServicePort } from '../../../state-machine/service/service-port.ts'
 import type { CancelRequest, LeaseCommand, LeaseState, WaitRequest } from '../blocking/messages.ts'
 import type { PubSubCommand, PubSubReply } from '../pubsub/messages.ts'
 

@@ -2,7 +2,7 @@ import { ByteAccount } from '../../../base/byte-account.ts'
 import type { Environment, Timer } from '../../../base/environment.ts'
 import { withTimeout } from '../../../base/timing.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
-import type { ServicePort } from '../../../state-machine/service/define-service.ts'
+import type { ServicePort } from '../../../state-machine/service/service-port.ts'
 import {
   type CheckResult,
   estimateCheckWork,

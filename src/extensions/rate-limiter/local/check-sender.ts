@@ -1,5 +1,5 @@
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
-import type { CommandOrigin, ServicePort } from '../../../state-machine/service/define-service.ts'
+import type { CommandOrigin, ServicePort } from '../../../state-machine/service/service-port.ts'
 import type { CheckResult } from '../checks/evaluate-check.ts'
 import type { LimitCheck } from '../checks/limit-check.ts'
 import { packChecks, unpackResults } from '../checks/packed-checks.ts'

@@ -1,11 +1,11 @@
 import { describe, expect, it, vi } from 'vitest'
 import { limitEndpoints } from '../../../../test/support/clients/rate-limit-endpoints.ts'
+import { fakeServicePort } from '../../../../test/support/fakes/fake-service-port.ts'
 import { httpRequest } from '../../../../test/support/fakes/http-request.ts'
 import { LimiterFixture } from '../../../../test/support/fixtures/limiter-fixture.ts'
 import { promisesSettled } from '../../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
 import { partitionOfKey, partitionOfRoute } from '../../../state-machine/partition-of-key.ts'
-import { ServicePort } from '../../../state-machine/service/define-service.ts'
 import { type CheckBody, type LimitCheck, parseLimitCheck } from '../checks/limit-check.ts'
 import { copyChange } from '../http/domain-requests.ts'
 import type { LimitRule } from '../rules/limit-rule.ts'
@@ -28,21 +28,18 @@ async function createCluster() {
   const partitions = KEYS.map((_, partition) => new LimiterFixture({ partition, partitionCount: 4 }))
   /** The partition of each batch of checks. */
   const visited: number[] = []
-  const port = new ServicePort<LimiterCommand, LimiterReply>()
-  port.attach({
-    environment,
-    partitionCount: 4,
-    isUnused: async () => false,
-    isLeaderFor: () => false,
-    query: async () => ({ rejected: 'not-leader' }),
-    async submit(route, command) {
-      const partition = partitionOfRoute(route, 4)
-      if (command.kind === 'check') visited.push(partition)
-      return partitions[partition]!.isAvailable
-        ? partitions[partition]!.request(command)
-        : { rejected: 'not-leader' }
+  const port = fakeServicePort<LimiterCommand, LimiterReply>(
+    { environment, plannedPartitionCount: () => 4 },
+    {
+      async submit(route, command) {
+        const partition = partitionOfRoute(route, 4)
+        if (command.kind === 'check') visited.push(partition)
+        return partitions[partition]!.isAvailable
+          ? partitions[partition]!.request(command)
+          : { rejected: 'not-leader' }
+      },
     },
-  })
+  )
   const home = partitions[HOME]!
   const set = (rule: LimitRule) => home.request({ kind: 'set', domain, rule })
   await home.request({ kind: 'partition', domain, isByKey: true, copiedRevision: 0 })

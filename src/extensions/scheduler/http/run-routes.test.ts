@@ -3,7 +3,7 @@ import type { LeasedJob } from '../../../../sdk/javascript/src/generated/paths.t
 import { MemoryBroker } from '../../../../test/support/brokers/memory-broker.ts'
 import { openApiFetch } from '../../../../test/support/clients/openapi-fetch.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
-import { ServicePort } from '../../../state-machine/service/define-service.ts'
+import { ServicePort } from '../../../state-machine/service/service-port.ts'
 import { jobService } from '../../jobs/service.ts'
 import { scheduler } from '../service.ts'
 import { runRoutes } from './run-routes.ts'

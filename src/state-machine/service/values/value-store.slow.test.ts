@@ -10,7 +10,7 @@ import type { MachineLog } from '../../machine-log.ts'
 import { StateMap } from '../../state-map.ts'
 import type { TimerQueue } from '../../timers/timer-queue.ts'
 import { TimerService } from '../../timers/timer-service.ts'
-import { ServiceRouter } from '../host/service-router.ts'
+import { ServiceHost } from '../host/service-host.ts'
 import { DEFAULT_SERVICE_SIZES } from '../host/service-size-limits.ts'
 import { MemoryBudget, ONE_REPLICA } from '../memory-budget.ts'
 import { messagePackCodec } from '../message-pack-codec.ts'
@@ -88,7 +88,7 @@ const settled = () => new Promise((resolve) => setImmediate(resolve))
 async function start(valueCacheBytes = 0) {
   const log = new MemoryMachineLog()
   const environment = new ManualEnvironment()
-  const host = new ServiceRouter<ValueWrite, Entry, StoredValue, number>({
+  const host = new ServiceHost<ValueWrite, Entry, StoredValue, number>({
     name: 'documents',
     topic: { ensure: async () => true, partitionCount: () => 1 },
     codec: messagePackCodec(),
@@ -108,7 +108,7 @@ async function start(valueCacheBytes = 0) {
     },
   })
   const reload = () => host.partitions.lead(0, log)
-  const put = (key: number, text: string) => host.submit('', { key, text })
+  const put = (key: number, text: string) => host.port.submit('', { key, text })
   /** Writes the values in one event loop iteration, and so in one batch. */
   function putAll(...entries: [number, string][]) {
     let replies: ReturnType<typeof put>[] = []
@@ -137,7 +137,7 @@ async function start(valueCacheBytes = 0) {
     idle,
     churn,
     machine,
-    get: (key: number) => host.query('', key),
+    get: (key: number) => host.port.query('', key),
   }
 }
 

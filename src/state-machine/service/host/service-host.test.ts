@@ -27,7 +27,7 @@ import type { RecordLookups } from '../input/source-topics.ts'
 import type { EffectTargets, OutputProduceResult } from '../output-buffer/output-sender.ts'
 import { UNRESTRICTED_ACCESS } from '../service-access.ts'
 import type { Effect, PartitionId, ServiceContext } from '../service-machine.ts'
-import { ServiceRouter } from './service-router.ts'
+import { ServiceHost } from './service-host.ts'
 import { DEFAULT_SERVICE_SIZES, type ServiceSizes } from './service-size-limits.ts'
 
 const NO_LOOKUPS = { find: async () => null, passBarrier: async () => true, configOf: () => null }
@@ -152,7 +152,7 @@ function createFixture(options: FixtureOptions = {}) {
   const { log = new MemoryMachineLog(), target = new FakeTarget() } = options
   const environment = new ManualEnvironment()
   const machines: WordCount[] = []
-  const host = new ServiceRouter<WordCommand, WordEvent, WordReply, WordQuery>({
+  const host = new ServiceHost<WordCommand, WordEvent, WordReply, WordQuery>({
     name: 'word count',
     topic: { ensure: async () => true, partitionCount: () => 1 },
     codec: wordCodec,
@@ -173,7 +173,7 @@ function createFixture(options: FixtureOptions = {}) {
     ...(options.sizes === undefined ? {} : { sizes: options.sizes }),
     ...(options.lookups === undefined ? {} : { lookups: options.lookups }),
   })
-  const add = (word: string, by = 1) => host.submit(word, { kind: 'add', word, by })
+  const add = (word: string, by = 1) => host.port.submit(word, { kind: 'add', word, by })
   return { log, target, environment, host, add, machine: () => machines.at(-1)! }
 }
 
@@ -335,8 +335,8 @@ describe('a source record', () => {
     await host.input.consume(0, slice(0, 2, 'a', 'a'))
     await host.input.consume(0, slice(0, 3, 'a', 'a', 'b'))
     await host.input.consume(0, slice(2, 3, 'b'))
-    expect(await host.query('a', { word: 'a' })).toEqual({ count: 2 })
-    expect(await host.query('b', { word: 'b' })).toEqual({ count: 1 })
+    expect(await host.port.query('a', { word: 'a' })).toEqual({ count: 2 })
+    expect(await host.port.query('b', { word: 'b' })).toEqual({ count: 1 })
     expect(await host.input.positionOf(0, SOURCE)).toMatchObject({ offset: 3, missed: 0 })
   })
 
@@ -347,7 +347,7 @@ describe('a source record', () => {
     const replayed = createFixture({ log })
     await replayed.host.partitions.lead(0, log)
     expect(replayed.machine().describe()).toBe(machine().describe())
-    expect(await replayed.host.query('a', { word: 'a' })).toEqual({ count: 3 })
+    expect(await replayed.host.port.query('a', { word: 'a' })).toEqual({ count: 3 })
   })
 
   test.each(['poison', 'hidden poison'])(
@@ -391,7 +391,7 @@ describe('a source record', () => {
     expect(await host.input.consume(0, slice(5, 6, 'a'))).toMatchObject({ offset: 1 })
     const later = { ...slice(5, 6, 'a'), startOffset: 5 }
     expect(await host.input.consume(0, later)).toMatchObject({ offset: 6, missed: 4 })
-    expect(await host.query('a', { word: 'a' })).toEqual({ count: 2 })
+    expect(await host.port.query('a', { word: 'a' })).toEqual({ count: 2 })
   })
 
   test('stays consistent with the source position if a crash keeps only some batches', async () => {
@@ -406,7 +406,7 @@ describe('a source record', () => {
         log: new MemoryMachineLog({ batches: log.batches.slice(0, batchCount) }),
       })
       await recovered.host.partitions.lead(0, recovered.log)
-      const { count } = (await recovered.host.query('a', { word: 'a' })) as WordReply
+      const { count } = (await recovered.host.port.query('a', { word: 'a' })) as WordReply
       expect(await recovered.host.input.positionOf(0, SOURCE)).toMatchObject({ offset: count })
     }
   })
@@ -419,10 +419,10 @@ test('a timer can produce half a batch of events regardless of the preceding tim
     // The word appears in both the event and the effect.
     const word = 'x'.repeat(length / 2)
     for (let count = 0; count < 3; count++)
-      await host.submit(word, { kind: 'later', word, dueMs: environment.wallMs() + 10 })
+      await host.port.submit(word, { kind: 'later', word, dueMs: environment.wallMs() + 10 })
     environment.advance(1_000)
     await settled()
-    expect(await host.query(word, { word }), `${length} bytes`).toEqual({ count: 3 })
+    expect(await host.port.query(word, { word }), `${length} bytes`).toEqual({ count: 3 })
   }
 })
 
@@ -468,13 +468,13 @@ test('skips a wall-clock timer that throws twice, even if its ID changes between
   const { host, log, environment } = createFixture({ Machine: RenumberingMachine, logger })
   await host.partitions.lead(0, log)
   for (const word of ['poison', 'a'])
-    await host.submit(word, { kind: 'later', word, dueMs: environment.wallMs() + 10 })
+    await host.port.submit(word, { kind: 'later', word, dueMs: environment.wallMs() + 10 })
   for (let round = 0; round < 30; round++) {
     environment.advance(1_000)
     await settled()
   }
   expect(lines.filter((line) => line.includes('same input'))).toEqual([expect.stringContaining('the 0th')])
-  expect(await host.query('a', { word: 'a' })).toEqual({ count: 1 })
+  expect(await host.port.query('a', { word: 'a' })).toEqual({ count: 1 })
 })
 
 test('rejects a deferred command that throws without disabling later deferred commands', async () => {
@@ -513,7 +513,7 @@ test('pauses timers and commands while the output buffer is full, and resumes wh
 test('retries a due timer with a delay while the log rejects writes', async () => {
   const { host, log, environment } = createFixture()
   await host.partitions.lead(0, log)
-  await host.submit('a', { kind: 'later', word: 'a', dueMs: environment.wallMs() + 10 })
+  await host.port.submit('a', { kind: 'later', word: 'a', dueMs: environment.wallMs() + 10 })
   log.setRejection('unavailable')
   environment.advance(10)
   let attemptCount = 0
@@ -531,7 +531,7 @@ test('retries a due timer with a delay while the log rejects writes', async () =
     await settled()
     environment.advance(10)
   }
-  expect(await host.query('a', { word: 'a' })).toEqual({ count: 1 })
+  expect(await host.port.query('a', { word: 'a' })).toEqual({ count: 1 })
 })
 
 test('a forwarded command is cancelled as its user if the forwarding broker disconnects', async () => {
