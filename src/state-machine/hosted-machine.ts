@@ -23,7 +23,7 @@ export interface HostedDecision<Command, Event, Reply, Effect = never>
    * one batch, of which `byteLength` bytes are already used. If `endsAtomicGroup` is set, a crash may instead
    * preserve this step without the next.
    */
-  readonly next?: (byteLength: number) => HostedDecision<Command, Event, Reply, Effect>
+  readonly next?: ((byteLength: number) => HostedDecision<Command, Event, Reply, Effect>) | undefined
   readonly endsAtomicGroup?: boolean
 }
 

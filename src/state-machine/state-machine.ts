@@ -70,6 +70,8 @@ export interface RequestReply<Reply> {
    * Idempotency-Key.
    */
   readonly isInterim?: boolean
+  /** If true, the command had no effect. A broker's retry may run it again, so the reply need not be stored. */
+  readonly isRepeatable?: boolean
 }
 
 /**

@@ -22,13 +22,9 @@ export const keyspaceService = defineService<
 >({
   ...keyspaceManifest,
   codec: keyspaceCodec,
-  createMachine: (_timerQueue, _tokenFloor, memory, timeline) =>
-    new KeyspaceMachine(
-      memory,
-      new Scripting(systemEnvironment),
-      broker,
-      () => systemEnvironment.monotonicMs(),
-      timeline,
+  createMachine: (_timerQueue, _tokenFloor, memory) =>
+    new KeyspaceMachine(memory, new Scripting(systemEnvironment), broker, () =>
+      systemEnvironment.monotonicMs(),
     ),
   cancellationOf: (command) =>
     command.kind === 'lease-poll' ? { kind: 'lease-expire', sender: command.sender } : null,

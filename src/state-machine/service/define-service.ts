@@ -12,12 +12,12 @@ import type { ServiceManifest } from '../../model/service-manifest.ts'
 import type { SourceConfig } from '../../model/service-topic-option.ts'
 import type { Route } from '../partition-of-key.ts'
 import { isRejected, type Rejected } from '../pending-requests.ts'
-import type { EventCodec } from '../state-machine.ts'
 import type { ServiceHostOptions } from './host/service-host.ts'
 import { ServiceHost } from './host/service-host.ts'
 import type { DigestFactory } from './input/source-digest.ts'
 import type { LinkCapability, LinkHandler } from './linked-resource.ts'
 import { MemoryBudget, type MemoryConfig, type MemorySplit, type ReplicaCounts } from './memory-budget.ts'
+import type { LegacySessionCodec } from './requests/legacy-sessions.ts'
 import type { RowKind } from './requests/relayed-rows.ts'
 import type { MachineFactory, PartitionId, ServiceMachine } from './service-machine.ts'
 import { type CommandOrigin, type PeerPort, ServicePort } from './service-port.ts'
@@ -112,7 +112,7 @@ interface MachineWith<Member extends keyof ServiceMachine<never, never, never>> 
 
 /** The part of a service's definition that the broker loads on first use. */
 interface ServiceCode<Command, Event, Reply, Query, Machine = ServiceMachine<Command, Event, Reply, Query>> {
-  readonly codec: EventCodec<Event>
+  readonly codec: LegacySessionCodec<Event>
   readonly sources?: ServiceSources
   readonly createMachine: MachineFactory<Machine>
   /**
@@ -349,6 +349,8 @@ function createService<Command, Event, Reply, Query>(
           codec: {
             encode: (event) => code().codec.encode(event),
             decode: (...args) => code().codec.decode(...args),
+            encodeSession: (session) => code().codec.encodeSession!(session),
+            decodeSession: (...args) => code().codec.decodeSession?.(...args) ?? null,
           },
           createMachine: (...args) => code().createMachine(...args),
           cancellationOf: (command) => code().cancellationOf?.(command) ?? null,

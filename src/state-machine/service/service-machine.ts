@@ -124,11 +124,13 @@ export interface ServiceContext extends DecisionContext, ValueReader {
   /** Returns the user that configured a topic as an input of this service. */
   sourceOwner(topicId: Uuid): Owner | undefined
   /**
-   * Returns true if the request has an Idempotency-Key, so its reply will be stored. The decision that
+   * Returns true if the request has an Idempotency-Key or a `Session`, so its reply will be stored. The decision that
    * replies must then include the command's changes as events, even if they would normally be buffered in
    * memory.
    */
   storesReply(requestId: number): boolean
+  /** Returns the reply that an earlier decision stored with `itemReplies`, if the runtime still has it. */
+  itemReplyOf(user: string | null, sender: string, item: string): string | undefined
   /**
    * Returns true if the target partition or the user has filled its share of the output buffer. Postpone or drop the
    * work that would write to that target.
@@ -167,6 +169,7 @@ export interface ServiceDecision<Command, Event, Reply>
    * `setValueOffset` after the events are applied.
    */
   readonly values?: readonly ValueWrite[]
+  readonly itemReplies?: ItemReplies
   /**
    * A topic that the state machine must write to and that does not exist. The host tries to create it. Only
    * `due` and `undeliverable` may set this field. For `undeliverable`, the rest of the decision is ignored
@@ -178,6 +181,30 @@ export interface ServiceDecision<Command, Event, Reply>
    * `decide` and `consumeDigest` may set this field.
    */
   readonly next?: () => ServiceDecision<Command, Event, Reply>
+}
+
+/**
+ * Short ASCII replies to the items of a command, for clients that repeat an item in another request. The runtime keeps
+ * the last `ITEMS_MAX` of each user and sender, if the user has the memory. See `ServiceContext.itemReplyOf`.
+ */
+export interface ItemReplies {
+  readonly user: string | null
+  readonly sender: string
+  /** The reply to each item. */
+  readonly replies: ReadonlyMap<string, string>
+}
+
+/**
+ * Makes a broker's command run at most once. A sender has one command in flight. A retry gets the first reply, or
+ * `REPLIES_LOST` if that exceeded 32 KiB or was erased. So does a command that arrives after a later one.
+ */
+export interface Session {
+  /** Unique in the cluster, and new after a restart. A partition keeps the 256 most recent senders. */
+  readonly sender: string
+  /** Increases with each command of the sender. A retry keeps its number. */
+  readonly sequence: number
+  /** True if an earlier attempt may still arrive. The leader then logs `sequence` even if nothing changes. */
+  readonly followsFailure?: boolean
 }
 
 /** The decision that does nothing. */
@@ -262,6 +289,8 @@ export interface ServiceMachine<Command, Event, Reply, Query = never> {
    * definition that has moved to another cluster need not run in both.
    */
   stopsDefinition?(command: Command): boolean
+  /** Returns the session of a command that contains one. */
+  sessionOf?(command: Command): Session | undefined
   /** Returns whether a command deletes stored values. It may then use the reserved disk space. */
   freesDiskSpace?(command: Command): boolean
 

@@ -21,7 +21,11 @@ import { SERVICES } from '../../../src/extensions/services.ts'
 import type { WebhookEvent } from '../../../src/extensions/webhooks/state/commands.ts'
 import { batchBytes } from '../../../src/protocol/record-batch.ts'
 import { decodeEvents } from '../../../src/state-machine/log-replay.ts'
-import { adapterCodec, type InternalEvent } from '../../../src/state-machine/service/adapter/adapter-event.ts'
+import {
+  adapterCodec,
+  type InternalEvent,
+  type SessionType,
+} from '../../../src/state-machine/service/adapter/adapter-event.ts'
 import type { EventCodec } from '../../../src/state-machine/state-machine.ts'
 import { decodeJournalFrame, type JournalRecord } from '../../../src/storage/journal/journal-record.ts'
 import type { DataSet } from './data-set.ts'
@@ -50,7 +54,7 @@ const EVENT_KINDS = {
       configs-checkpoint deletion-checkpoint ids-checkpoint features-finalized`,
   ),
   runtime: all<InternalEvent['kind']>()(
-    `effects reply key-receipts retired-slots values token delivered target topic-deleted producer checkpoint limit
+    `effects session key-receipts retired-slots values token delivered target topic-deleted producer checkpoint limit
       position receipts`,
   ),
   'share-state': all<ShareStateEvent['kind']>()(`group topic partition patch reopened deleted topic-deleted`),
@@ -67,7 +71,7 @@ const EVENT_KINDS = {
   scheduler: all<SchedulerEvent['kind']>()(
     `schedule-saved progress-updated schedule-deleted run-updated runs checks-due`,
   ),
-  jobs: all<QueueEvent['kind']>()(`queue-saved queue-deleted jobs texts receipts rate-usage job-counters`),
+  jobs: all<QueueEvent['kind']>()(`queue-saved queue-deleted jobs texts rate-usage job-counters`),
   webhooks: all<WebhookEvent['kind']>()(
     `webhook changed failing reported cursor-updated cursor-dropped shared-offset source-removed
       deleted link link-removed`,
@@ -84,7 +88,9 @@ function storedKinds(): Record<string, readonly (string | number)[]> {
     groups: ['group', 'offset'],
     transaction: TRANSACTION_STATES,
     configs: CONFIG_RESOURCES,
-    keyspace: ['changes', 'receipt'],
+    keyspace: ['changes'],
+    // The type `key` has the same records as `slot`.
+    session: all<Exclude<SessionType, 'key'>>()('slot broker items'),
   }
 }
 
@@ -159,9 +165,8 @@ function reader<Event>(codec: EventCodec<Event>, kindsOf: (event: Event) => stri
 
 function serviceReader(name: string, codec: EventCodec<{ readonly kind?: string }>): LogReader {
   return reader(adapterCodec(codec), ({ internal, event }) => [
-    internal === null
-      ? `${name} ${event.kind ?? (Buffer.isBuffer(event) ? 'changes' : 'receipt')}`
-      : `runtime ${internal.kind}`,
+    internal === null ? `${name} ${event.kind ?? 'changes'}` : `runtime ${internal.kind}`,
+    ...(internal?.kind === 'session' ? [`session ${internal.type}`] : []),
   ])
 }
 

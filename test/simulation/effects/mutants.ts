@@ -3,7 +3,7 @@ import { edit, type Mutant } from '../../harness/mutant.ts'
 const PROCESSOR = 'src/state-machine/command-processor.js'
 const CYCLE = 'src/state-machine/rolling-checkpoint.js'
 const OUTPUT_BUFFER = 'src/state-machine/service/output-buffer/output-buffer.js'
-const STORED_REPLIES = 'src/state-machine/service/requests/idempotency-store.js'
+const STORED_REPLIES = 'src/state-machine/service/requests/session-table.js'
 const ADAPTER = 'src/state-machine/service/adapter/service-adapter.js'
 const BUILDER = 'src/state-machine/service/adapter/decision-builder.js'
 const INPUT = 'src/state-machine/service/input/input-decisions.js'
@@ -163,16 +163,16 @@ export const MUTANTS: readonly Mutant[] = [
   mutant(
     'a retry with the same idempotency key is executed again',
     STORED_REPLIES,
-    'this.#stored.set(id, stored)',
+    'session.replies.set(part, stored)',
     'void stored',
   ),
   mutant(
     'idempotency keys are shared between users',
-    STORED_REPLIES,
-    'function idOf({ user, key }) {',
-    'function idOf({ user, key }) { return key;',
+    'src/state-machine/service/requests/session-request.js',
+    'function requestOfKey(user, { key, requestHash }) {',
+    "function requestOfKey(user, { key, requestHash }) { user = '';",
   ),
-  mutant('a checkpoint omits stored replies', ADAPTER, 'of this.#idempotency.checkpoint()', 'of []'),
+  mutant('a checkpoint omits stored replies', ADAPTER, 'of this.#sessions.checkpoint()', 'of []'),
   mutant('a checkpoint omits sequence numbers', OUTPUT_BUFFER, 'yield toTargetEvent(target);', ''),
   mutant('a checkpoint omits pending effects', OUTPUT_BUFFER, 'yield effects;', ''),
   mutant(

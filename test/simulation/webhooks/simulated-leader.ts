@@ -210,6 +210,7 @@ export class SimulatedLeader {
       sourceOwner: () => undefined,
       ...NO_VALUES,
       storesReply: () => false,
+      itemReplyOf: () => undefined,
       isBlocked: () => false,
       isOutputFull: () => false,
       positionOf: () => null,

@@ -1,6 +1,7 @@
 import { setImmediate } from 'node:timers/promises'
 import { ManualEnvironment, type Timer } from '../../../src/base/environment.ts'
 import { RELEASE_LEVEL_MAX } from '../../../src/base/format-version.ts'
+import { silentLogger } from '../../../src/base/logger.ts'
 import { Scripting } from '../../../src/extensions/keyspace/lua/scripting.ts'
 import { KeyspaceRouter } from '../../../src/extensions/keyspace/router/keyspace-router.ts'
 import type {
@@ -12,14 +13,23 @@ import type {
 import { type KeyspaceEvent, keyspaceCodec } from '../../../src/extensions/keyspace/state/keyspace-event.ts'
 import { BrokerState, KeyspaceMachine } from '../../../src/extensions/keyspace/state/keyspace-machine.ts'
 import { ANONYMOUS } from '../../../src/model/security/access-control.ts'
+import type { AdapterCommand } from '../../../src/state-machine/service/adapter/adapter-command.ts'
+import { type AdapterEvent, adapterCodec } from '../../../src/state-machine/service/adapter/adapter-event.ts'
+import { PoisonPills } from '../../../src/state-machine/service/adapter/poison-pills.ts'
+import { ServiceAdapter } from '../../../src/state-machine/service/adapter/service-adapter.ts'
 import { unlimitedMemory } from '../../../src/state-machine/service/memory-budget.ts'
-import type { DenialOf } from '../../../src/state-machine/service/service-access.ts'
+import { type DenialOf, UNRESTRICTED_ACCESS } from '../../../src/state-machine/service/service-access.ts'
 import { fakeServicePort } from './fake-service-port.ts'
+
+type Adapter = ServiceAdapter<KeyspaceCommand, KeyspaceEvent, KeyspaceReply, KeyspaceQuery>
+
+const CODEC = adapterCodec(keyspaceCodec)
 
 /** A keyspace leader, its log and the router of another broker, on a manual clock. */
 export class FakeKeyspaceCluster {
   readonly environment = new ManualEnvironment()
-  log: KeyspaceEvent[] = []
+  log: AdapterEvent<KeyspaceEvent>[] = []
+  adapter!: Adapter
   machine!: KeyspaceMachine
   wallStepMs = 0
   featureLevel: number = RELEASE_LEVEL_MAX
@@ -68,23 +78,39 @@ export class FakeKeyspaceCluster {
   /** Builds a new leader from the log, after `downtimeMs` without one. */
   failOver(downtimeMs = 0, broker = new BrokerState()): void {
     for (const respond of this.#polls.values()) respond({ rejected: 'not-leader' })
-    this.machine = new KeyspaceMachine(this.#memory(), new Scripting(this.environment), broker, () =>
+    const memory = this.#memory()
+    this.machine = new KeyspaceMachine(memory, new Scripting(this.environment), broker, () =>
       this.readClockMs(),
     )
+    const denialOf: DenialOf = (...args) => this.denialOf(...args)
+    const pills = new PoisonPills(silentLogger, 0)
+    this.adapter = new ServiceAdapter(
+      this.machine,
+      () => 'no-topic',
+      pills,
+      Number.POSITIVE_INFINITY,
+      undefined,
+      memory,
+      { ...UNRESTRICTED_ACCESS, denialOf },
+    )
     this.environment.advance(downtimeMs)
-    for (const event of this.log) this.machine.apply(copyOf(event))
-    this.#commit(this.machine.resume(this.#context()))
+    for (const event of this.log) this.adapter.apply(copyOf(event))
+    this.#commit(this.adapter.resume(this.#context()))
   }
 
   /** Replaces the log with a checkpoint. */
   checkpoint(): void {
     this.log = []
-    for (const event of this.machine.checkpoint()) if (event !== null) this.log.push(copyOf(event))
+    for (const event of this.adapter.checkpoint()) if (event !== null) this.log.push(copyOf(event))
   }
 
   deliver(command: KeyspaceCommand, requestId = 0): KeyspaceReply {
+    return this.#decide({ kind: 'command', command }, requestId)
+  }
+
+  #decide(command: AdapterCommand<KeyspaceCommand>, requestId: number): KeyspaceReply {
     this.isUnused = false
-    return this.#commit(this.machine.decide(command, requestId, this.#context()))!
+    return this.#commit(this.adapter.decide(command, requestId, this.#context()))!
   }
 
   /** Advances the clock in steps until `work` resolves. */
@@ -129,40 +155,35 @@ export class FakeKeyspaceCluster {
     })
   }
 
-  #commit({
-    events,
-    replies,
-    timers = [],
-  }: ReturnType<KeyspaceMachine['decide']>): KeyspaceReply | undefined {
+  #commit({ events, replies, timers }: ReturnType<Adapter['decide']>): KeyspaceReply | undefined {
     const { machine } = this
     for (const event of events) {
-      machine.apply(event)
+      this.adapter.apply(event)
       this.log.push(copyOf(event))
     }
     for (const timer of timers) {
       this.#timers.get(timer.key)?.cancel()
       if (timer.delayMs === null) continue
-      const fire = () => machine === this.machine && this.deliver(timer.command, -1)
+      const fire = () => machine === this.machine && this.#decide(timer.command, -1)
       this.#timers.set(timer.key, this.environment.setTimer(timer.delayMs, fire))
     }
-    for (const { requestId, reply } of replies ?? []) this.#polls.get(requestId)?.(reply)
-    return replies?.find(({ requestId }) => requestId === 0)?.reply
+    for (const { requestId, reply } of replies) this.#polls.get(requestId)?.(reply as KeyspaceReply)
+    return replies.find(({ requestId }) => requestId === 0)?.reply as KeyspaceReply | undefined
   }
 
   #context() {
-    const { environment, denialOf } = this
+    const { environment } = this
     return {
       wallMs: environment.wallMs() + this.wallStepMs,
       monotonicMs: environment.monotonicMs(),
       featureLevel: this.featureLevel,
       uniqueId: () => environment.randomBytes(16).toString('base64url'),
       random: () => environment.random(),
-      denialOf,
     }
   }
 }
 
-function copyOf(event: KeyspaceEvent): KeyspaceEvent {
-  const { key, value } = keyspaceCodec.encode(event)
-  return keyspaceCodec.decode(key, Buffer.from(value!))!
+function copyOf(event: AdapterEvent<KeyspaceEvent>): AdapterEvent<KeyspaceEvent> {
+  const { key, value, headers } = CODEC.encode(event)
+  return CODEC.decode(key, Buffer.from(value!), headers)!
 }

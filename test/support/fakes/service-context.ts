@@ -21,6 +21,7 @@ export function fakeServiceContext(wallMs = 0, target: PartitionId | null = null
     denialOf: () => null,
     sourceOwner: () => undefined,
     storesReply: () => false,
+    itemReplyOf: () => undefined,
     isBlocked: () => false,
     isOutputFull: () => false,
     hasPendingEffects: () => false,

@@ -1,6 +1,7 @@
 import { messagePackCodec } from '../../../state-machine/service/message-pack-codec.ts'
-import type { EventCodec } from '../../../state-machine/state-machine.ts'
+import type { LegacySessionCodec } from '../../../state-machine/service/requests/legacy-sessions.ts'
 import { ROW_BYTES } from './job-row.ts'
+import { REPORT_RECEIPTS } from './leases/legacy-receipts.ts'
 import type { QueueEvent } from './queue-store.ts'
 
 /** The length of a job's row at feature level 1. No stored row is shorter. */
@@ -15,9 +16,10 @@ type StoredEvent = QueueEvent & { readonly rowBytes?: number }
  * In memory, each row has `rowBytes`. A stored event omits the appended bytes that are zero in all its rows, and a
  * replay adds the zeros again. An older release can therefore read an event unless one of its jobs uses a newer field.
  */
-export function jobCodec(rowBytes = ROW_BYTES): EventCodec<QueueEvent> {
+export function jobCodec(rowBytes = ROW_BYTES): LegacySessionCodec<QueueEvent> {
   const codec = messagePackCodec<StoredEvent>()
   return {
+    ...REPORT_RECEIPTS,
     encode(event) {
       if (event.kind !== 'jobs' || rowBytes === STORED_ROW_BYTES_MIN) return codec.encode(event)
       const storedBytes = usedRowBytes(event.rows, rowBytes)

@@ -152,8 +152,6 @@ export type DispatchCommand =
       readonly user: string | null
       readonly statuses: readonly ReportStatus[]
     }
-  /** See `ReportReceipts`. */
-  | { readonly kind: 'expire-receipts'; readonly queue: string; readonly user: string | null }
   /** See `QueueMaintenance`. */
   | { readonly kind: 'sweep'; readonly queue: string }
   | { readonly kind: 'recover'; readonly queue: string; readonly after: number }

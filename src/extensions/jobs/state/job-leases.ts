@@ -1,5 +1,6 @@
 import { sumBy } from '../../../base/collections.ts'
 import { retentionOf } from '../../../model/broker/queue-retention.ts'
+import { ITEM_RETENTION_MS, ITEMS_MAX } from '../../../state-machine/service/requests/session-table.ts'
 import { NO_CHANGE, type ServiceContext } from '../../../state-machine/service/service-machine.ts'
 import { JobChanges } from './job-changes.ts'
 import type { JobReport, JobTimer, LeasedJob, ReportStatus } from './job-commands.ts'
@@ -38,7 +39,6 @@ import {
   truncateError,
 } from './leases/attempts.ts'
 import { isHeldBy, type Lease, type LeaseIndex, startedLease } from './leases/lease-index.ts'
-import { RECEIPT_RETENTION_MS, RECEIPTS_MAX } from './leases/report-receipts.ts'
 import { chooseJobs, startEvents } from './limits/start-limits.ts'
 import { LEASE_BYTES, type Queue, type QueueStore } from './queue-store.ts'
 import { reportChanges } from './scheduled/run-reports.ts'
@@ -75,10 +75,10 @@ export class JobLeases {
     this.#index = index
   }
 
-  /** Returns whether a completed job stays long enough to confirm a repeated report without a receipt. */
+  /** Returns whether a completed job stays long enough to confirm a repeated report without a stored status. */
   retainsCompleted(name: string): boolean {
     const { retentionMs, countMax } = retentionOf(this.#queues.get(name)!.stored.settings, 'completed')
-    return retentionMs >= RECEIPT_RETENTION_MS && countMax >= RECEIPTS_MAX
+    return retentionMs >= ITEM_RETENTION_MS && countMax >= ITEMS_MAX
   }
 
   hasWork(name: string): boolean {

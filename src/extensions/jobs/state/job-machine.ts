@@ -121,8 +121,6 @@ export class JobMachine implements ServiceMachine<Command, QueueEvent, JobReply,
       case 'expire':
         yield this.#dispatcher.expire(command, context)
         break
-      case 'expire-receipts':
-        return yield { events: [{ ...command, kind: 'receipts', added: null }] }
       case 'sweep':
         this.#maintenance.onSweepTimer(command.queue)
         break

@@ -72,7 +72,7 @@ export class QueueMaintenance {
       this.#timersOf(queue.stored.name).outage = { endMs: monotonicMs, token: this.#index.lastToken }
       return recoveryTimer(queue, 0)
     })
-    return [...recoveries, ...this.#queues.receipts.resume()]
+    return recoveries
   }
 
   /** Detects that this broker was frozen or could not write. Call it before each command for a queue. */

@@ -14,7 +14,6 @@ import { JobTable } from './job-table.ts'
 import { jobNumberOfKey } from './job-values.ts'
 import { BusyWorkers } from './leases/busy-workers.ts'
 import type { Lease, LeaseIndex } from './leases/lease-index.ts'
-import { type ReceiptsEvent, ReportReceipts } from './leases/report-receipts.ts'
 import { WorkerProcesses } from './leases/worker-processes.ts'
 import { RATE_SCOPES, type RateChange, type RateScope, RateUsage } from './limits/rate-usage.ts'
 import { QueueHasher } from './queue-hasher.ts'
@@ -64,7 +63,6 @@ export type QueueEvent =
   | { readonly kind: 'queue-deleted'; readonly queue: string }
   | JobsEvent
   | TextsEvent
-  | ReceiptsEvent
   | ({ readonly kind: 'rate-usage'; readonly queue: string; readonly scope: RateScope } & RateChange)
   /** Records the last range of job numbers in use, and the highest fencing token. Written by checkpoints. */
   | { readonly kind: 'job-counters'; readonly range: number; readonly token: number }
@@ -128,7 +126,6 @@ export function queueBytes(stored: StoredQueue): number {
 
 /** The in-memory store of job queues. A queue's memory and disk space are charged to its owner. */
 export class QueueStore implements ValueCapability {
-  readonly receipts: ReportReceipts
   reservedBytes = 0
   readonly #memory: PartitionMemory
   readonly #leaseIndex: LeaseIndex
@@ -142,7 +139,6 @@ export class QueueStore implements ValueCapability {
   constructor(memory: PartitionMemory, leaseIndex: LeaseIndex, { partition, partitionCount }: Shard) {
     this.#partitionCount = partitionCount
     this.#lastRange = partition
-    this.receipts = new ReportReceipts(memory.responses)
     this.#memory = memory
     this.#leaseIndex = leaseIndex
   }
@@ -215,7 +211,6 @@ export class QueueStore implements ValueCapability {
       this.#change(event.queue, ({ jobs }) => {
         for (const definition of event.definitions) jobs[event.table].define(definition)
       })
-    else if (event.kind === 'receipts') this.receipts.apply(event)
     else if (event.kind === 'rate-usage')
       this.#change(event.queue, ({ rates }) => rates[event.scope]?.apply(event))
     else if (event.kind === 'queue-saved') this.#save(event.queue)
@@ -341,7 +336,6 @@ export class QueueStore implements ValueCapability {
   // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   *checkpoint(): Generator<QueueEvent, void, undefined> {
     yield { kind: 'job-counters', range: this.#lastRange, token: this.#leaseIndex.lastToken }
-    yield* this.receipts.checkpoint()
     for (const [name, queue] of this.#queues.checkpointEntries()) {
       // Later jobs follow the queue's event in the log.
       const lastNumber = queue.lastNumber || (this.#lastRange + 1) * RANGE_SIZE

@@ -1,6 +1,7 @@
 import type { ByteString, Reply } from '../../../endpoint/resp-reply.ts'
 import type { Owner } from '../../../model/security/owner.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
+import type { Session } from '../../../state-machine/service/service-machine.ts'
 import type { ServicePort } from '../../../state-machine/service/service-port.ts'
 import type { CancelRequest, LeaseCommand, LeaseState, WaitRequest } from '../blocking/messages.ts'
 import type { PubSubCommand, PubSubReply } from '../pubsub/messages.ts'
@@ -38,14 +39,8 @@ export interface Pipeline {
 }
 
 /** The requests that one broker submits together. A broker has one batch in flight. */
-export interface Batch {
+export interface Batch extends Session {
   readonly kind: 'batch'
-  /** Identifies the process that sent the batch. */
-  readonly sender: string
-  /** Increases with each batch of a sender. A retry keeps its number. */
-  readonly sequence: number
-  /** True if an earlier attempt may still arrive. The leader then logs `sequence` even if nothing changes. */
-  readonly followsFailure: boolean
   /** If set, any other leader runs nothing, so that the sender can load its scripts first. */
   readonly leaderId: string | null
   /** The sender's `service.value.bytes.max`. Brokers of earlier releases omit it. */
@@ -104,8 +99,6 @@ export type KeyspaceCommand =
   /** Continues to serve or cancel waiters, if that did not fit in one decision. */
   | { readonly kind: 'serve-waiters' }
   | Call
-  /** Logs each receipt again without its replies, which can hold deleted values. */
-  | { readonly kind: 'discard-replies' }
   | { readonly kind: 'tick' }
   | { readonly kind: 'yield' }
 

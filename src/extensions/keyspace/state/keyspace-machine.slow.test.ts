@@ -3,6 +3,7 @@ import { FakeKeyspaceCluster } from '../../../../test/support/fakes/fake-keyspac
 import { createApiKeyScope } from '../../../security/api-keys/key-scope.ts'
 import { EventBatcher } from '../../../state-machine/event-batcher.ts'
 import { RollingCheckpoint } from '../../../state-machine/rolling-checkpoint.ts'
+import { adapterCodec } from '../../../state-machine/service/adapter/adapter-event.ts'
 import { STALE_ACLS_REASON } from '../../../state-machine/service/service-access.ts'
 import { keyspaceCodec } from './keyspace-event.ts'
 
@@ -80,9 +81,9 @@ it('keeps the log within a few times the state while clients write large values'
   const stateBytes = 4_000_000
   const small = 'x'.repeat(1_000)
   await Promise.all(Array.from({ length: stateBytes / 1_000 }, (_, key) => client.send(`SET ${key}`, small)))
-  const batcher = new EventBatcher(keyspaceCodec, 2 * stateBytes)
+  const batcher = new EventBatcher(adapterCodec(keyspaceCodec), 2 * stateBytes)
   const checkpoints = new RollingCheckpoint(
-    () => cluster.machine.checkpoint(),
+    () => cluster.adapter.checkpoint(),
     (error) => expect.fail(`${error}`),
   )
   let logBytes = 0

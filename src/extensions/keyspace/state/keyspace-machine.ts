@@ -1,4 +1,3 @@
-import { setNewest, sumBy } from '../../../base/collections.ts'
 import { type ByteString, encodeReply, type Reply, textOf } from '../../../endpoint/resp-reply.ts'
 import {
   CAPACITY_WARNING_USAGE,
@@ -13,6 +12,7 @@ import {
   type ServiceContext,
   type ServiceDecision,
   type ServiceMachine,
+  type Session,
   type StatusCapability,
 } from '../../../state-machine/service/service-machine.ts'
 import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
@@ -41,7 +41,7 @@ import {
   type KeyspaceReply,
   type Request,
 } from './keyspace-command.ts'
-import type { BatchReceipt, KeyspaceEvent } from './keyspace-event.ts'
+import type { KeyspaceEvent } from './keyspace-event.ts'
 import { LeaderTime } from './leader-time.ts'
 import { packStrings, unpackStrings } from './long-strings.ts'
 import { unpackBatch } from './packed-batch.ts'
@@ -56,9 +56,6 @@ const BATCH_WORK_MAX = 4_000
 const BATCH_BYTES_MAX = 1024 * 1024
 /** Below release level 2, a message between brokers holds 16 MiB, and encodes replies in UTF-8. */
 const FORWARDED_REPLY_BYTES_MAX = 12 * 1024 * 1024
-/** Each start of a broker adds a sender. The receipt of the sender that has been idle longest is dropped. */
-const RECEIPTS_MAX = 256
-const RECEIPT_REPLY_BYTES_MAX = 32 * 1024
 /** Prefetching is not charged as work, so it skips long keys. */
 const PREFETCHED_KEY_BYTES_MAX = 128
 const SWEEP_INTERVAL_MS = 100
@@ -110,9 +107,6 @@ export class KeyspaceMachine
   readonly stats = { commandCount: 0, rollbacks: { work: 0, size: 0, memory: 0, lua: 0, acl: 0 } }
   readonly #memory: PartitionMemory
   readonly #broker: BrokerState
-  readonly #timeline: number
-  /** The latest receipt of each sender, oldest first. */
-  readonly #receipts = new Map<string, BatchReceipt>()
   #clock!: KeyspaceClock
   #leaderId = ''
   /** From the latest batch. Until then, only stored values can move. */
@@ -126,9 +120,7 @@ export class KeyspaceMachine
     scripting: Scripting,
     broker = new BrokerState(),
     readClockMs = () => 0,
-    timeline = 0,
   ) {
-    this.#timeline = timeline
     this.time = new LeaderTime(readClockMs)
     this.scripting = scripting
     this.#broker = broker
@@ -148,6 +140,10 @@ export class KeyspaceMachine
     this.#lastWriteMs = this.#lastLoggedMs = this.#clock.nowMs
     this.waiters = new Waiters(this.store, this.#memory.state, new Leases(this.#leaderId))
     return this.#withWaiters({ events: [], timers: this.#scheduleTick() })
+  }
+
+  sessionOf(command: KeyspaceCommand): Session | undefined {
+    return command.kind === 'batch' || command.kind === 'packed-batch' ? command : undefined
   }
 
   decide(command: KeyspaceCommand, requestId: number, context: Context): KeyspaceDecision {
@@ -175,8 +171,6 @@ export class KeyspaceMachine
       this.time.endIteration()
       return { events: [] }
     }
-    if (command.kind === 'discard-replies')
-      return replyWith(requestId, { kind: 'replies-lost' }, this.#receiptsWithoutReplies())
     this.#clock.advance(context)
     if (command.kind === 'tick') return this.#tick()
     if (isLeaseCommand(command))
@@ -185,7 +179,8 @@ export class KeyspaceMachine
       this.#serveWaiters({ work: 0 })
       return { events: this.#takeChanges(), timers: this.#scheduleTick() }
     }
-    if (aclState(context) === 'stale') return replyWith(requestId, { rejected: 'unavailable' })
+    if (aclState(context) === 'stale')
+      return { events: [], replies: [{ requestId, reply: { rejected: 'unavailable' }, isInterim: true }] }
     this.store.seed(context)
     const runner = new RequestRunner(this, this.#clock, context)
     if (command.kind === 'batch') return this.#decideBatch(command, requestId, runner)
@@ -246,40 +241,19 @@ export class KeyspaceMachine
   }
 
   apply(event: KeyspaceEvent): void {
-    if (Buffer.isBuffer(event)) this.store.apply(event)
-    else {
-      // A restore or an unsafe recovery may have lost the events with which an erasure discarded the replies.
-      const receipt = (event.timeline ?? 0) === this.#timeline ? event : { ...event, result: null }
-      setNewest(this.#receipts, event.sender, receipt, RECEIPTS_MAX)
-    }
-  }
-
-  #receiptsWithoutReplies(): BatchReceipt[] {
-    return Array.from(this.#receipts.values(), (receipt) => ({ ...receipt, result: null }))
+    this.store.apply(event)
   }
 
   *checkpoint(): Generator<KeyspaceEvent | null, void, undefined> {
-    for (const sender of [...this.#receipts.keys()]) yield this.#receipts.get(sender) ?? null
     // Small keys cost more time per byte than a checkpoint slice assumes, so each event adds a pause.
     for (const event of this.store.checkpoint()) yield* [event, null]
   }
 
   #decideBatch(batch: Batch, requestId: number, runner: RequestRunner): KeyspaceDecision {
-    const { sender, sequence } = batch
-    const receipt = this.#receipts.get(sender)
-    if (receipt !== undefined && sequence <= receipt.sequence)
-      return replyWith(
-        requestId,
-        (sequence === receipt.sequence && receipt.result) || { kind: 'replies-lost' },
-      )
     const result = this.#runBatch(batch, runner)
     const events = this.#takeChanges()
-    if (events.length > 0 || runner.published.length > 0 || batch.followsFailure) {
-      const bytes = sumBy(result.replies, (replies) => sumBy(replies, ({ length }) => length))
-      const receipt = { sender, sequence, result: bytes <= RECEIPT_REPLY_BYTES_MAX ? result : null }
-      events.push(this.#timeline === 0 ? receipt : { ...receipt, timeline: this.#timeline })
-    }
-    const replies = [...this.mailboxes.send(runner.published), { requestId, reply: result }]
+    const isRepeatable = events.length === 0 && runner.published.length === 0
+    const replies = [...this.mailboxes.send(runner.published), { requestId, reply: result, isRepeatable }]
     return { events, replies, timers: this.#timersAfter(runner) }
   }
 

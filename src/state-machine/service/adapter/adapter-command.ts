@@ -5,9 +5,9 @@ import type { HostedDecision } from '../../hosted-machine.ts'
 import { EMPTY_DECISION, END_OF_ITERATION, type TimerChange } from '../../state-machine.ts'
 import type { SourceLimit, SourcePosition, SourceSlice } from '../input/inbox.ts'
 import type { FenceRejection, ResolvedFence } from '../requests/fencing-token-store.ts'
-import type { IdempotencyRejection } from '../requests/idempotency-store.ts'
+import type { RetryRejection } from '../requests/idempotency-store.ts'
 import type { RelayCommand, RowResults } from '../requests/relayed-rows.ts'
-import type { FoundRecord, PartitionId, ValueWrite } from '../service-machine.ts'
+import type { FoundRecord, PartitionId, Session, ValueWrite } from '../service-machine.ts'
 import type { AdapterEvent, InternalEvent } from './adapter-event.ts'
 
 /**
@@ -16,7 +16,7 @@ import type { AdapterEvent, InternalEvent } from './adapter-event.ts'
  */
 export type AdapterCommand<Command> =
   /**
-   * A command for the service itself. With `idempotency` it runs at most once. With `fence` it runs only if
+   * A command for the service itself. With `idempotency` or `session` it runs at most once. With `fence` it runs only if
    * the fencing token is valid.
    */
   | {
@@ -25,6 +25,8 @@ export type AdapterCommand<Command> =
       /** The user name of the client that sent the command. */
       readonly principal?: string
       readonly idempotency?: IdempotencyKey
+      /** Needs feature level 2, because the previous release ignores it. */
+      readonly session?: Session
       readonly fence?: ResolvedFence
       /** Receives the reply synchronously, before it is committed. Such a command cannot be forwarded. */
       readonly onDecided?: (reply: unknown) => void
@@ -68,6 +70,9 @@ export type AdapterCommand<Command> =
   | { readonly kind: 'commit-progress' }
   /** Writes stored values again, so that the log can be trimmed. */
   | { readonly kind: 'relocate'; readonly values: readonly ValueWrite[] }
+
+/** A command for the service itself, with what the runtime knows about its sender. */
+export type ClientCommand<Command> = Extract<AdapterCommand<Command>, { kind: 'command' }>
 
 /**
  * The reply to an internal command. `position` is the consumed position for 'consume' and 'position'
@@ -119,7 +124,7 @@ export type AdapterReply =
   | LimitsReply
   | OutputReply
   | RetentionReply
-  | IdempotencyRejection
+  | RetryRejection
   | FenceRejection
   | RowResults
   | OutboxRejection
@@ -165,9 +170,8 @@ export function serviceDecision<Event>(events: readonly Event[]): AdapterDecisio
 /** Wraps the command of a service's timer in an `AdapterCommand`. */
 export function toAdapterTimer<Command>(change: TimerChange<Command>): TimerChange<AdapterCommand<Command>> {
   if (change.delayMs === null) return change
-  const { key, command, delayMs } = change
-  return {
-    ...change,
-    command: { kind: 'timer', key, command, isEndOfIteration: delayMs === END_OF_ITERATION },
-  }
+  const { key, delayMs, queue } = change
+  const isEndOfIteration = delayMs === END_OF_ITERATION
+  const command = { kind: 'timer', key, command: change.command, isEndOfIteration } as const
+  return queue === undefined ? { key, delayMs, command } : { key, delayMs, command, queue }
 }

@@ -1,10 +1,10 @@
 import { Packr } from 'msgpackr'
 import { packLarge } from '../../../base/message-pack.ts'
 import { type Uuid, uuidFromBytes } from '../../../base/uuid.ts'
-import type { IdempotencyKey } from '../../../endpoint/idempotency-key.ts'
 import type { Fence } from '../../../model/broker/fencing-token.ts'
 import type { DecodedRecord, RecordHeader } from '../../../protocol/records.ts'
 import type { EventCodec } from '../../state-machine.ts'
+import { decodeLegacyReply, encodeLegacyReply, type LegacySessionCodec } from '../requests/legacy-sessions.ts'
 import type { RelayBatch } from '../requests/relayed-rows.ts'
 import type { EffectRecord, PartitionId } from '../service-machine.ts'
 import type { ValueBlock } from '../values/value-block.ts'
@@ -38,17 +38,40 @@ export interface OutputTargetEvent {
   readonly deliveredSequence: number
 }
 
+/** A type's index is stored. */
+const SESSION_TYPES = ['key', 'slot', 'broker', 'items'] as const
+
 /**
- * Stores a reply under an Idempotency-Key, for retries. `reply` is MessagePack, or null if the reply was
- * deferred.
+ * The kind of sender that a session has.
+ * - `slot`: a client that sends keys of the form `millrace-slot:ID:SEQUENCE`.
+ * - `broker`: a broker that sends commands with a `Session`.
+ * - `key`: a user that chooses its own keys. They have no order, so each is a part of one endless request.
+ * - `items`: the same for the items within a user's commands. See `ItemReplies`.
  */
-interface ReplyEvent extends IdempotencyKey {
-  readonly kind: 'reply'
-  /** The user that sent the Idempotency-Key. Each user has its own keys. */
+export type SessionType = (typeof SESSION_TYPES)[number]
+
+/** The stored reply to one part of a request. */
+export interface SessionReply {
+  readonly part: string
+  readonly requestHash: string
+  /** Latin-1 text. Null if the reply was deferred, too large or discarded. */
+  readonly reply: string | null
+}
+
+/** Stores replies for retries, and removes those of the sender's earlier request. Only `items` has several. */
+export interface SessionEvent {
+  readonly kind: 'session'
+  readonly type: SessionType
   readonly user: string
-  /** When the reply was stored, in ms since the Unix epoch. */
+  readonly sender: string
+  readonly sequence: number
+  /** When the replies were stored, in ms since the Unix epoch. */
   readonly atMs: number
-  readonly reply: Buffer | null
+  /** See `timelineOf`. */
+  readonly timeline: number
+  /** True if the record has a format from legacy-sessions.ts. */
+  readonly isLegacy: boolean
+  readonly replies: readonly SessionReply[]
 }
 
 /** Stores the receipts of a user's idempotency keys. See receipt-table.ts for the layout of the rows. */
@@ -96,7 +119,7 @@ export interface RowReceiptsEvent extends RelayBatch {
  */
 export type InternalEvent =
   | EffectsEvent
-  | ReplyEvent
+  | SessionEvent
   | ReceiptsEvent
   | RetiredSlotsEvent
   | ValueBlock
@@ -148,10 +171,17 @@ const VALUE_BLOCK_TYPE = 21
 const packr = new Packr({ useRecords: false })
 
 /** Extends a service's event codec so that it also encodes and decodes internal bookkeeping events. */
-export function adapterCodec<Event>(codec: EventCodec<Event>): EventCodec<AdapterEvent<Event>> {
+export function adapterCodec<Event>(codec: LegacySessionCodec<Event>): EventCodec<AdapterEvent<Event>> {
   return {
     encode({ internal, event }) {
       if (internal === null) return codec.encode(event)
+      if (
+        internal.kind === 'session' &&
+        internal.isLegacy &&
+        internal.type !== 'key' &&
+        internal.type !== 'slot'
+      )
+        return codec.encodeSession!(internal)
       const isInPlace = internal.kind === 'values' && internal.memory !== undefined
       const value = isInPlace ? encodeInPlace(internal) : packLarge(packr, encodeFields(internal))
       return { key: null, value, headers: INTERNAL_HEADERS }
@@ -159,6 +189,8 @@ export function adapterCodec<Event>(codec: EventCodec<Event>): EventCodec<Adapte
     decode(key, value, headers) {
       if (headers === undefined || headers[0]?.key !== INTERNAL_HEADERS[0]!.key) {
         const event = codec.decode(key, value, headers)
+        const internal = codec.decodeSession?.(event, key, value)
+        if (internal) return { internal, event: null }
         return event === null ? null : { internal: null, event }
       }
       if (value === null)
@@ -214,8 +246,16 @@ function encodeFields(event: InternalEvent): unknown[] {
       return [4, event.producerId]
     case 'position':
       return [5, ...encodePartitionId(event.source), event.offset, event.missed]
-    case 'reply':
-      return [6, event.key, event.requestHash, event.atMs, event.reply, event.user]
+    case 'session': {
+      if (event.isLegacy) return encodeLegacyReply(event)
+      const { type, user, sender, sequence, atMs, timeline } = event
+      const replies = event.replies.map(({ part, requestHash, reply }) => [
+        part,
+        requestHash,
+        reply === null ? null : Buffer.from(reply, 'latin1'),
+      ])
+      return [14, SESSION_TYPES.indexOf(type), user, sender, sequence, atMs, timeline, replies]
+    }
     case 'key-receipts':
       return [13, event.user, event.rows]
     case 'retired-slots':
@@ -262,11 +302,8 @@ function decodeFields(fields: unknown[]): InternalEvent | null {
       return { kind: 'producer', producerId: numberAt(1) }
     case 5:
       return { kind: 'position', source: id(), offset: numberAt(3), missed: numberAt(4) }
-    case 6: {
-      const [, key, requestHash] = fields as [number, string, string]
-      const reply = copyOf(fields[4] as Buffer | null)
-      return { kind: 'reply', user: fields[5] as string, key, requestHash, atMs: numberAt(3), reply }
-    }
+    case 6:
+      return decodeLegacyReply(fields)
     case 7: {
       const [, lock, token, evictedLock] = fields as [number, string, number, string | null]
       return { kind: 'token', user: fields[4] as string, lock, token, evictedLock }
@@ -279,6 +316,16 @@ function decodeFields(fields: unknown[]): InternalEvent | null {
     }
     case 13:
       return { kind: 'key-receipts', user: fields[1] as string, rows: Buffer.from(fields[2] as Buffer) }
+    case 14: {
+      const [, typeIndex, user, sender, sequence, atMs, timeline, parts] = fields as EncodedSession
+      const replies = parts.map(([part, requestHash, reply]) => ({
+        part,
+        requestHash,
+        reply: reply?.toString('latin1') ?? null,
+      }))
+      const type = SESSION_TYPES[typeIndex]!
+      return { kind: 'session', type, user, sender, sequence, atMs, timeline, isLegacy: false, replies }
+    }
     case VALUE_BLOCK_TYPE: {
       const [, keys, ends, bytes] = fields as [number, number[], number[], Buffer]
       return { kind: 'values', keys, ends, bytes }
@@ -297,6 +344,7 @@ function decodeFields(fields: unknown[]): InternalEvent | null {
 }
 
 type EncodedReceipts = [string, string, number, boolean, string, unknown]
+type EncodedSession = [14, number, string, string, number, number, number, [string, string, Buffer | null][]]
 type EncodedTarget = [number, number, number, number]
 type EncodedRecord = [Buffer | null, Buffer | null, [string, Buffer | null][]?]
 

@@ -9,9 +9,9 @@ import type { AdapterEvent } from './adapter-event.ts'
 import type { BackgroundInput, PoisonPills } from './poison-pills.ts'
 import type { ServiceContextFactory } from './service-context-factory.ts'
 
-interface DecisionBuilderOptions<Reply> {
+interface DecisionBuilderOptions<Command, Reply> {
   readonly outputBuffer: OutputBuffer
-  readonly idempotency: IdempotencyStore<Reply>
+  readonly idempotency: IdempotencyStore<Command, Reply>
   readonly values: ValueStore | null
   readonly contextFactory: ServiceContextFactory
   readonly poisonPills: PoisonPills
@@ -21,6 +21,7 @@ interface DecisionBuilderOptions<Reply> {
 /** The fraction of a batch that is reserved for trailing progress events, up to TRAILER_BYTES_MAX. */
 const TRAILER_SHARE = 1 / 4
 const TRAILER_BYTES_MAX = 1_000
+const NONE: readonly never[] = []
 
 /**
  * Turns a service's decisions into atomic groups of log events. If a decision throws or exceeds a batch, the
@@ -29,41 +30,45 @@ const TRAILER_BYTES_MAX = 1_000
 export class DecisionBuilder<Command, Event, Reply> {
   /** The record or timer being processed, or null while a command is processed. */
   currentInput: BackgroundInput | null = null
-  readonly #options: DecisionBuilderOptions<Reply>
+  readonly #options: DecisionBuilderOptions<Command, Reply>
 
-  constructor(options: DecisionBuilderOptions<Reply>) {
+  constructor(options: DecisionBuilderOptions<Command, Reply>) {
     this.#options = options
   }
 
   /** Adds the events that store a decision's values, idempotent replies and effects. */
   build(
-    { events, replies = [], timers = [], effects, values, next }: ServiceDecision<Command, Event, Reply>,
+    decision: ServiceDecision<Command, Event, Reply>,
     context: DecisionContext,
   ): AdapterDecision<Command, Event, Reply> {
-    const adapterEvents: AdapterEvent<Event>[] = events.map((event) => ({ internal: null, event }))
+    const { idempotency, values: valueStore } = this.#options
+    const { timers = NONE, effects = NONE, values, itemReplies, next } = decision
+    const events: AdapterEvent<Event>[] = []
+    for (const event of decision.events) events.push({ internal: null, event })
     if (values !== undefined)
-      for (const internal of toValueBlocks(values)) adapterEvents.push({ internal, event: null })
-    const outcome = {
-      events: adapterEvents,
-      replies: this.#options.idempotency.hasPending
-        ? this.#options.idempotency.storeReplies(replies, adapterEvents, context.wallMs)
-        : replies,
-      timers: timers.length === 0 ? [] : timers.map(toAdapterTimer),
-      ...(next && { next: () => this.build(next(), context) }),
+      for (const internal of toValueBlocks(values)) events.push({ internal, event: null })
+    const internal = itemReplies && idempotency.itemsEvent(itemReplies, context)
+    if (internal) events.push({ internal, event: null })
+    let replies = decision.replies ?? NONE
+    if (replies.length > 0 && idempotency.hasPending)
+      replies = idempotency.storeReplies(replies, events, context)
+    if (valueStore?.hasMisses)
+      replies = replies.map((entry) => ({ ...entry, reply: this.withValues(entry.reply) }))
+    return {
+      events,
+      replies,
+      timers: timers.length === 0 ? NONE : timers.map(toAdapterTimer),
+      effects: effects.length === 0 ? NONE : this.#addEffects(effects, events, context.wallMs),
+      next: next && (() => this.build(next(), context)),
     }
-    if (this.#options.values?.hasMisses)
-      outcome.replies = outcome.replies.map((entry) => ({ ...entry, reply: this.withValues(entry.reply) }))
-    if (effects === undefined || effects.length === 0) return outcome
+  }
+
+  #addEffects(effects: readonly Effect[], events: AdapterEvent<Event>[], wallMs: number): OutgoingEffects[] {
     this.#options.contextFactory.verify(effects)
-    const outgoing: OutgoingEffects[] = []
-    for (const internal of this.#options.outputBuffer.eventsFor(effects, context.wallMs)) {
-      adapterEvents.push({ internal, event: null })
-      outgoing.push({
-        target: internal.target,
-        lastSequence: internal.firstSequence + internal.records.length - 1,
-      })
-    }
-    return { ...outcome, effects: outgoing }
+    return Array.from(this.#options.outputBuffer.eventsFor(effects, wallMs), (internal) => {
+      events.push({ internal, event: null })
+      return { target: internal.target, lastSequence: internal.firstSequence + internal.records.length - 1 }
+    })
   }
 
   /**

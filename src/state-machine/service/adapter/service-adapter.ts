@@ -11,9 +11,10 @@ import { OutputBuffer } from '../output-buffer/output-buffer.ts'
 import { OutputQuotas } from '../output-buffer/output-quotas.ts'
 import { returnUndeliverable } from '../output-buffer/undeliverable-records.ts'
 import { FencingTokenStore } from '../requests/fencing-token-store.ts'
-import { IdempotencyStore } from '../requests/idempotency-store.ts'
+import { IdempotencyStore, REPLIES_LOST } from '../requests/idempotency-store.ts'
 import type { ReceiptStore } from '../requests/receipt-store.ts'
 import { RowReceipts } from '../requests/row-receipts.ts'
+import { SessionTable } from '../requests/session-table.ts'
 import { type Actor, type ServiceAccess, UNRESTRICTED_ACCESS } from '../service-access.ts'
 import {
   type EffectRouter,
@@ -30,6 +31,7 @@ import {
   type AdapterDecision,
   type AdapterQuery,
   type AdapterReply,
+  type ClientCommand,
   internalDecision,
   type OutgoingEffects,
 } from './adapter-command.ts'
@@ -39,8 +41,6 @@ import { LogStartValidator } from './log-start-validator.ts'
 import type { BackgroundInput, PoisonPills } from './poison-pills.ts'
 import { ProgressCommitter } from './progress-committer.ts'
 import { ServiceContextFactory } from './service-context-factory.ts'
-
-type ClientCommand<Command> = Extract<AdapterCommand<Command>, { kind: 'command' }>
 
 /**
  * Above this fraction of the output buffer limit, acknowledgements are committed immediately, because records stay
@@ -60,9 +60,12 @@ const DELIVERY_COMMANDS: readonly AdapterCommand<never>['kind'][] = [
   'commit-progress',
 ]
 
+/** The runtime handles this command of any service. A service with a `Session` sets it as `commandBeforeErasure`. */
+const DISCARD_REPLIES = 'discard-replies'
+
 /**
  * Adapts a `ServiceMachine` to `CommandProcessor`. It routes each command and event either to the service or
- * to the state that all services have: the output buffer, consumed offsets, idempotency keys and fencing tokens.
+ * to the state that all services have: the output buffer, consumed offsets, sessions and fencing tokens.
  *
  * The adapter stores its state in the service's log, so that state changes atomically with the service's
  * events. The adapter performs no I/O; `ServiceInstance` does.
@@ -94,7 +97,9 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
   readonly machine: ServiceMachine<Command, Event, Reply, Query>
   readonly contextFactory: ServiceContextFactory
   readonly poisonPills: PoisonPills
-  readonly #idempotency: IdempotencyStore<Reply>
+  readonly #sessions: SessionTable
+  readonly #idempotency: IdempotencyStore<Command, Reply>
+  readonly #receipts: ReceiptStore<Reply> | null
   readonly #fencingTokens: FencingTokenStore
   readonly #rowReceipts: RowReceipts
   readonly #values: ValueStore | null
@@ -110,6 +115,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
     access: ServiceAccess = UNRESTRICTED_ACCESS,
     values: ValueStore | null = null,
     receipts: ReceiptStore<Reply> | null = null,
+    timeline = 0,
   ) {
     this.#values = values
     this.poisonPills = poisonPills
@@ -118,7 +124,9 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
     this.memory = memory
     this.outputBuffer = new OutputBuffer(memory.output)
     this.quotas = new OutputQuotas(this.outputBuffer, memory.output)
-    this.#idempotency = new IdempotencyStore(memory.responses, receipts)
+    this.#receipts = receipts
+    this.#sessions = new SessionTable(memory.responses, timeline)
+    this.#idempotency = new IdempotencyStore(this.#sessions, machine, receipts)
     this.#fencingTokens = new FencingTokenStore(memory.fences)
     this.#rowReceipts = new RowReceipts(memory.fences)
     const { inbox, outputBuffer, quotas } = this
@@ -130,6 +138,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
       outputBuffer,
       quotas,
       storesReply,
+      sessions: this.#sessions,
       migratedBatchOf: this.#rowReceipts.migratedBatchOf,
       values: values ?? NO_VALUES,
     })
@@ -194,7 +203,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
     this.contextFactory.reset()
     this.#values?.beginCommand()
     if (command.kind === 'command') {
-      const outcome = this.#decideFenced(command, requestId, context)
+      const outcome = this.#decideCommand(command, requestId, context)
       command.onDecided?.(outcome.replies.find((entry) => entry.requestId === requestId)?.reply)
       return outcome
     }
@@ -213,53 +222,37 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
   }
 
   /**
-   * Checks a command's fencing token, if it has one. The token is stored in the same batch as the command's
-   * events, so no write by an earlier lock holder can follow them.
+   * Passes a command to the state machine, unless it is a retry or has a stale fencing token. The token is stored in
+   * the same batch as the command's events, so no write by an earlier lock holder can follow them.
    */
-  #decideFenced(
-    request: ClientCommand<Command>,
-    requestId: number,
-    context: DecisionContext,
-  ): AdapterDecision<Command, Event, Reply> {
-    const { fence, idempotency, principal: user = ANONYMOUS.name } = request
-    // A retry gets its original reply, even if the lock has a new holder.
-    if (
-      fence === undefined ||
-      (idempotency &&
-        this.#idempotency.has(
-          { ...idempotency, user },
-          context.wallMs,
-          this.machine.receipts?.scopeOf?.(request.command),
-        ))
-    )
-      return this.#decideCommand(request, requestId, context)
-    const rejection = this.#fencingTokens.rejection(fence)
-    if (rejection !== null) return { ...EMPTY_DECISION, replies: [{ requestId, reply: rejection }] }
-    const outcome = this.#decideCommand(request, requestId, context)
-    return withInternalEvent(outcome, this.#fencingTokens.eventFor(fence, user))
-  }
-
-  /** Passes a command to the state machine, unless its idempotency key already determines the reply. */
   #decideCommand(
-    { command, principal, idempotency }: ClientCommand<Command>,
+    envelope: ClientCommand<Command>,
     requestId: number,
     baseContext: DecisionContext,
   ): AdapterDecision<Command, Event, Reply> {
-    const context = this.contextFactory.create(baseContext, principal)
-    if (idempotency !== undefined) {
-      const userKey = {
-        key: idempotency.key,
-        requestHash: idempotency.requestHash,
-        user: principal ?? ANONYMOUS.name,
+    const { command, principal, fence } = envelope
+    if ((command as { kind?: string }).kind === DISCARD_REPLIES)
+      return {
+        ...internalDecision(this.#sessions.discardEvents()),
+        replies: [{ requestId, reply: REPLIES_LOST }],
       }
-      const hasReceipt = this.machine.receipts?.covers(command)
-      const scope = this.machine.receipts?.scopeOf?.(command)
-      const reply = this.#idempotency.begin(userKey, requestId, context.wallMs, hasReceipt, scope)
-      if (reply !== null) return { ...EMPTY_DECISION, replies: [{ requestId, reply }] }
-    }
-    const outcome = this.decisions.build(this.machine.decide(command, requestId, context), context)
-    if (idempotency === undefined || outcome.events.length === 0) return outcome
-    return withInternalEvent(outcome, this.#idempotency.deferredReplyEvent(requestId, context.wallMs))
+    const request = this.#idempotency.identify(envelope)
+    // A retry gets its original reply, even if the lock has a new holder.
+    const earlier = request === null ? undefined : this.#idempotency.find(request, baseContext.wallMs)
+    if (earlier !== undefined) return replyOnly(requestId, earlier)
+    const rejection =
+      (fence && this.#fencingTokens.rejection(fence)) ??
+      (request && this.#idempotency.begin(request, requestId, baseContext.wallMs))
+    if (rejection !== null) return replyOnly(requestId, rejection)
+    const context = this.contextFactory.create(baseContext, principal)
+    let outcome = this.decisions.build(this.machine.decide(command, requestId, context), context)
+    if (request !== null)
+      outcome = withInternalEvent(
+        outcome,
+        this.#idempotency.defer(requestId, outcome.events.length > 0, context),
+      )
+    if (fence === undefined) return outcome
+    return withInternalEvent(outcome, this.#fencingTokens.eventFor(fence, principal ?? ANONYMOUS.name))
   }
 
   #decideInternal(
@@ -334,10 +327,12 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
     } else if (internal.kind === 'values') {
       for (const key of internal.keys) this.machine.values?.setValueOffset(key, offset)
       this.#values?.add(internal, offset)
-    } else {
+    } else if (internal.kind === 'session' || internal.kind === 'retired-slots')
+      this.#sessions.apply(internal)
+    else if (internal.kind === 'key-receipts') this.#receipts?.apply(internal)
+    else {
       this.outputBuffer.apply(internal)
       this.inbox.apply(internal)
-      this.#idempotency.apply(internal)
       this.#fencingTokens.apply(internal)
       this.#rowReceipts.apply(internal)
       this.logStart.apply(internal)
@@ -365,7 +360,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
   }
 
   resume(context: DecisionContext): AdapterDecision<Command, Event, Reply> {
-    this.#idempotency.removeExpired(context.wallMs)
+    this.#sessions.resume(context.wallMs)
     const resumed = this.machine.resume?.(this.contextFactory.create(context))
     const outcome = this.decisions.build(resumed ?? NO_CHANGE, context)
     // The sender must deliver all records that earlier leaders left in the output buffer.
@@ -379,7 +374,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
 
   /** Makes later checkpoints omit the stored replies that have expired, even if no request arrives. */
   expireReplies(nowMs: number): void {
-    this.#idempotency.removeExpired(nowMs)
+    this.#sessions.removeExpired(nowMs)
   }
 
   isComplete(startOffset: number): boolean {
@@ -389,7 +384,8 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
   *checkpoint(startOffset = 0): Generator<AdapterEvent<Event> | null, void, undefined> {
     for (const internal of this.outputBuffer.checkpoint()) yield { internal, event: null }
     for (const internal of this.inbox.checkpoint()) yield { internal, event: null }
-    for (const internal of this.#idempotency.checkpoint()) yield { internal, event: null }
+    for (const internal of this.#sessions.checkpoint()) yield { internal, event: null }
+    for (const internal of this.#receipts?.checkpoint() ?? []) yield { internal, event: null }
     for (const internal of this.#fencingTokens.checkpoint()) yield { internal, event: null }
     for (const internal of this.#rowReceipts.checkpoint()) yield { internal, event: null }
     const events = this.machine.checkpoint()
@@ -408,6 +404,10 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
       ...(this.machine.topics?.topicIds?.() ?? []),
     ])
   }
+}
+
+function replyOnly<Reply>(requestId: number, reply: Reply) {
+  return { events: [], replies: [{ requestId, reply }], timers: [] }
 }
 
 function withInternalEvent<Command, Event, Reply>(

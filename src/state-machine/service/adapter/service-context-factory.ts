@@ -3,6 +3,7 @@ import type { DecisionContext } from '../../state-machine.ts'
 import type { Inbox } from '../input/inbox.ts'
 import type { OutputBuffer } from '../output-buffer/output-buffer.ts'
 import type { OutputQuotas } from '../output-buffer/output-quotas.ts'
+import type { SessionTable } from '../requests/session-table.ts'
 import type { ServiceAccess } from '../service-access.ts'
 import type {
   Effect,
@@ -29,6 +30,7 @@ interface ServiceContextFactoryOptions {
   readonly outputBuffer: OutputBuffer
   readonly quotas: OutputQuotas
   readonly storesReply: ServiceContext['storesReply']
+  readonly sessions: SessionTable
   readonly migratedBatchOf: (outbox: string) => number | null
 }
 
@@ -77,7 +79,7 @@ export class ServiceContextFactory {
     }: DecisionContext,
     principal: string | null = null,
   ): ServiceContext {
-    const { access, storesReply, routeOf, quotas, values } = this.#options
+    const { access, storesReply, sessions, routeOf, quotas, values } = this.#options
     return {
       wallMs,
       leadMs,
@@ -88,6 +90,7 @@ export class ServiceContextFactory {
       random,
       principal,
       storesReply,
+      itemReplyOf: (user, sender, item) => sessions.itemReplyOf(user, sender, item, wallMs),
       readValue: values.readValue,
       tryReadValues: values.tryReadValues,
       denialOf: access.denialOf,

@@ -2,11 +2,11 @@ import { getOrCreate } from '../../../base/collections.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import { MachineHost } from '../../machine-host.ts'
 import { isRejected } from '../../pending-requests.ts'
-import type { EventCodec } from '../../state-machine.ts'
 import { adapterCodec } from '../adapter/adapter-event.ts'
 import { PoisonPills } from '../adapter/poison-pills.ts'
 import { InputClient } from '../input/input-client.ts'
 import { MemoryBudget, type MemoryConfig } from '../memory-budget.ts'
+import type { LegacySessionCodec } from '../requests/legacy-sessions.ts'
 import { type PortDependencies, ServicePort } from '../service-port.ts'
 import type { ServiceMetric } from '../status/service-metric.ts'
 import { ServiceStatus } from '../status/service-status.ts'
@@ -23,7 +23,7 @@ export interface ServiceHostOptions<Command, Event, Reply, Query>
     PortDependencies<Command> {
   /** The name of the service in log messages. */
   readonly name: string
-  readonly codec: EventCodec<Event>
+  readonly codec: LegacySessionCodec<Event>
   readonly metrics?: readonly ServiceMetric[]
   /**
    * Returns the command that cancels a forwarded command if the forwarding broker disconnects, or null if

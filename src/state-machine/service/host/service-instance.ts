@@ -160,13 +160,11 @@ export class ServiceInstance<Command, Event, Reply, Query>
     const restoredTerm = options.restoredTerm?.() ?? 0
     // Each token takes at least one record, so this also exceeds the tokens in records that were lost.
     const tokenFloor = idFloorForTerm(effectiveTerm(log.leaderEpoch, restoredTerm)) + log.endOffset
-    const machine = createMachine(
-      this.#timerQueue,
-      tokenFloor,
-      memory,
-      timelineOf(log.leaderEpoch, restoredTerm),
-      { partition, partitionCount },
-    )
+    const timeline = timelineOf(log.leaderEpoch, restoredTerm)
+    const machine = createMachine(this.#timerQueue, tokenFloor, memory, timeline, {
+      partition,
+      partitionCount,
+    })
     const reschedule = (id: number, delayMs = TIMER_RETRY_MS) =>
       this.#timerQueue.add(calendarMs(environment) + delayMs, id)
     if (machine.values !== undefined)
@@ -192,6 +190,7 @@ export class ServiceInstance<Command, Event, Reply, Query>
       access,
       this.#values,
       this.#receipts,
+      timeline,
     )
     this.machine.outputBuffer.isErasedCopy = options.isErasedCopy
     if (options.isLossAccepted?.(partition, log.startOffset))

@@ -3,7 +3,7 @@ import { expectCheckpointEquivalence } from '../../../../test/support/checkers/c
 import { fakeServiceContext } from '../../../../test/support/fakes/service-context.ts'
 import { limitedMemory } from '../../../../test/support/fakes/service-memory-budget.ts'
 import { silentLogger } from '../../../base/logger.ts'
-import type { AdapterEvent } from '../adapter/adapter-event.ts'
+import type { AdapterEvent, SessionEvent } from '../adapter/adapter-event.ts'
 import { adapterCodec } from '../adapter/adapter-event.ts'
 import { PoisonPills } from '../adapter/poison-pills.ts'
 import { ServiceAdapter } from '../adapter/service-adapter.ts'
@@ -11,6 +11,9 @@ import { DEFAULT_SERVICE_SIZES } from '../host/service-size-limits.ts'
 import { messagePackCodec } from '../message-pack-codec.ts'
 import type { ServiceMachine } from '../service-machine.ts'
 import { IdempotencyStore } from './idempotency-store.ts'
+import { decodeLegacyReply } from './legacy-sessions.ts'
+import { requestOfKey } from './session-request.ts'
+import { SessionTable } from './session-table.ts'
 
 const DAY_MS = 86_400_000
 
@@ -83,15 +86,16 @@ function createFixture(events: readonly AdapterEvent<string>[] = [], memory = li
 test('stores a reply with many repeated values compactly', () => {
   const rule = { name: 'api', match: 'x'.repeat(10_000) }
   const reply = { results: Array.from({ length: 1_000 }, (_, remaining) => ({ remaining, rule })) }
-  const store = new IdempotencyStore<typeof reply>(limitedMemory(1_000_000).responses)
-  const idempotency = { user: 'ann', key: 'a', requestHash: 'b' }
-  store.begin(idempotency, 1, 0)
+  const sessions = new SessionTable(limitedMemory(1_000_000).responses)
+  const store = new IdempotencyStore<never, typeof reply>(sessions)
+  const request = requestOfKey('ann', { key: 'a', requestHash: 'b' })
+  store.begin(request, 1, 0)
   const events: AdapterEvent<never>[] = []
-  store.storeReplies([{ requestId: 1, reply }], events, 0)
-  const event = events[0]!.internal!
-  store.apply(event)
-  expect('reply' in event && event.reply!.length).toBeLessThan(50_000)
-  expect(store.begin(idempotency, 2, 0)).toEqual(reply)
+  store.storeReplies([{ requestId: 1, reply }], events, fakeServiceContext())
+  const event = events[0]!.internal as SessionEvent
+  sessions.apply(event)
+  expect(event.replies[0]!.reply!.length).toBeLessThan(50_000)
+  expect(store.find(request, 0)).toEqual(reply)
 })
 
 test('returns the stored reply for a repeated idempotency key, also after a failover', () => {
@@ -223,9 +227,9 @@ test('evicts only idle slots, and only when memory is short', () => {
 
 test('frees expired replies in bounded steps', () => {
   const { responses } = limitedMemory(1_000_000)
-  const store = new IdempotencyStore(responses)
+  const store = new SessionTable(responses)
   for (let index = 0; index < 1_500; index++)
-    store.apply({ kind: 'reply', user: 'ann', key: `${index}`, requestHash: '', atMs: 0, reply: null })
+    store.apply(decodeLegacyReply([6, `${index}`, '', 0, null, 'ann']))
   store.removeExpired(DAY_MS)
   expect([...store.checkpoint()]).toHaveLength(500)
   store.removeExpired(DAY_MS)

@@ -1,19 +1,19 @@
-import { Packr } from 'msgpackr'
-import { getOrCreate } from '../../../base/collections.ts'
-import type { MemoryAccount, MemoryPool } from '../../../base/memory-pool.ts'
 import type { HttpResponse } from '../../../endpoint/http-route.ts'
-import { type IdempotencyKey, SLOT_KEY } from '../../../endpoint/idempotency-key.ts'
 import {
   createIdempotencyProblem,
   IDEMPOTENCY_PROBLEMS,
   type IdempotencyErrorCode,
 } from '../../../endpoint/idempotency-problems.ts'
-import type { RequestReply } from '../../state-machine.ts'
-import { StateMap } from '../../state-map.ts'
-import type { AdapterEvent, InternalEvent } from '../adapter/adapter-event.ts'
+import { ANONYMOUS } from '../../../model/security/access-control.ts'
+import type { DecisionContext, RequestReply } from '../../state-machine.ts'
+import type { ClientCommand } from '../adapter/adapter-command.ts'
+import type { AdapterEvent, SessionEvent, SessionReply } from '../adapter/adapter-event.ts'
+import type { ItemReplies, ServiceMachine } from '../service-machine.ts'
+import { SESSIONS_LEVEL } from './legacy-sessions.ts'
 import { receiptHashes } from './receipt-hashes.ts'
 import type { ReceiptStore } from './receipt-store.ts'
-import { RetiredSlots } from './retired-slots.ts'
+import { packReply, requestOfKey, type SessionRequest, unpackReply } from './session-request.ts'
+import type { SessionId, SessionTable } from './session-table.ts'
 
 /** The reply to a command that was rejected because of its Idempotency-Key. */
 export interface IdempotencyRejection {
@@ -22,339 +22,182 @@ export interface IdempotencyRejection {
   readonly limit?: string
 }
 
-/** An Idempotency-Key and the user that sent it. */
-interface UserIdempotencyKey extends IdempotencyKey {
-  readonly user: string
-}
+/** The reply to a broker's command that must not run again, and whose first reply is not stored. */
+export const REPLIES_LOST = { kind: 'replies-lost' } as const
+const STILL_RUNNING = { rejected: 'unavailable' } as const
 
-/** The key of a command without a reply. `hashes` is set if the reply will be stored as a receipt. */
-interface PendingKey extends UserIdempotencyKey {
-  readonly hashes?: Buffer
-}
+/** The replies with which an `IdempotencyStore` rejects a command. */
+export type RetryRejection = IdempotencyRejection | typeof REPLIES_LOST | typeof STILL_RUNNING
 
-/**
- * A reply stored under an Idempotency-Key. It is a Latin-1 string, because a small Buffer would retain its
- * entire 8 KiB pool slab.
- */
-interface StoredReply extends UserIdempotencyKey {
-  readonly atMs: number
-  readonly reply: string | null
-}
-
-/** The latest request in a slot. A request that submits several commands has several stored replies. */
-interface Slot {
-  readonly sequence: number
-  readonly replyIds: Set<string>
-}
-
-/** How long the reply to a request with an Idempotency-Key is stored. */
-const RETENTION_MS = 24 * 60 * 60 * 1000
-/** The minimum time between two scans for expired replies. */
-const EXPIRY_INTERVAL_MS = 60_000
-/** The number of replies that one call of `removeExpired` checks. */
-const EXPIRY_CHECKS_MAX = 1_000
-/** How long the reply in a slot is stored even if memory is short. */
-const SLOT_RETENTION_MS_MIN = 120_000
-/** The number of idle slots that one request retires. */
-const RETIREMENTS_MAX = 500
-/** How far a user may exceed the memory limit and still reuse slots, whose replies vary in size. */
-const REPLACEMENT_SLACK_BYTES = 65_536
-/** The estimated additional memory of a reply in a slot. */
-const SLOT_BYTES = 400
-/** The estimated memory of a stored reply, excluding its strings. */
-const OVERHEAD_BYTES = 300
+/** A larger reply to a broker is not stored. */
+const BROKER_REPLY_BYTES_MAX = 32 * 1024
+/** A slot stores 66 bits of a request's hash, which only has to reveal a client that reuses a sequence number. */
+const SLOT_HASH_LENGTH = 11
 
 /**
- * The MessagePack encoder for replies stored under an Idempotency-Key. It encodes repeated references only
- * once. Otherwise a reply with a thousand checks of one rate limit would not fit in a batch.
+ * Deduplicates the commands of a partition, so that a retry gets the original reply (IETF draft
+ * idempotency-key-header). A reply is written in the same batch as the command's events. It is stored in the
+ * `SessionTable`, or in a `ReceiptStore` if the caller chose the key and the service has receipts.
  */
-const packr = new Packr({ useRecords: false, structuredClone: true })
-
-/**
- * Stores the replies to commands that have an Idempotency-Key, so that a client's retry gets the original
- * reply (IETF draft idempotency-key-header). A reply is part of the state machine's durable state, and is
- * written in the same batch as the command's events.
- *
- * A key can name a slot, which stores only the reply with the highest sequence number (as in NFSv4.1 sessions,
- * RFC 8881 section 2.10.6). Memory then depends on a client's concurrency instead of its request rate.
- * For other keys, a service can keep its frequent replies in a `ReceiptStore`.
- */
-export class IdempotencyStore<Reply> {
-  readonly #memory: MemoryPool
-  readonly #stored = new StateMap<string, StoredReply>()
-  /** The slots of each user, least recently used first. */
-  readonly #slots = new Map<string, Map<string, Slot>>()
-  readonly #retired: RetiredSlots
+export class IdempotencyStore<Command, Reply> {
+  readonly #sessions: SessionTable
+  readonly #machine: Pick<ServiceMachine<Command, unknown, Reply>, 'receipts' | 'sessionOf'>
   readonly #receipts: ReceiptStore<Reply> | null
-  #lastExpiryMs = Number.NEGATIVE_INFINITY
-  /** The rest of the scan for expired replies, if one is in progress. */
-  #expiryScan: Iterator<[string, StoredReply], void> | null = null
-  /** The commands that have an Idempotency-Key and no reply yet. */
-  readonly #pendingByKey = new Map<string, UserIdempotencyKey>()
-  readonly #pendingByRequestId = new Map<number, PendingKey>()
+  /** The requests without a reply, by request ID. */
+  readonly #pending = new Map<number, SessionRequest>()
+  /** The pending requests that a retry could meet, because their first decision did not reply. */
+  readonly #deferred = new Map<string, SessionRequest>()
 
-  constructor(memory: MemoryPool, receipts: ReceiptStore<Reply> | null = null) {
+  constructor(
+    sessions: SessionTable,
+    machine: Pick<ServiceMachine<Command, unknown, Reply>, 'receipts' | 'sessionOf'> = {},
+    receipts: ReceiptStore<Reply> | null = null,
+  ) {
+    this.#sessions = sessions
+    this.#machine = machine
     this.#receipts = receipts
-    this.#memory = memory
-    this.#retired = new RetiredSlots(memory)
   }
 
-  /** True if any command with an Idempotency-Key is waiting for its reply. */
+  /** True if any deduplicated command is waiting for its reply. */
   get hasPending(): boolean {
-    return this.#pendingByRequestId.size > 0
+    return this.#pending.size > 0
   }
 
   /** Returns true if the reply to this request will be stored. */
-  readonly storesReply = (requestId: number): boolean => this.#pendingByRequestId.has(requestId)
+  readonly storesReply = (requestId: number): boolean => this.#pending.has(requestId)
 
-  /** Returns true if the key belongs to a pending command or an unexpired reply. */
-  has(userKey: UserIdempotencyKey, nowMs: number, scope?: string): boolean {
-    const key = idOf(userKey)
-    if (this.#pendingByKey.has(key) || this.#findStored(key, nowMs) !== undefined) return true
-    return (
-      this.#receipts !== null && this.#receipts.find(userKey.user, receiptHashes(userKey, scope)) !== null
-    )
-  }
-
-  #findStored(key: string, nowMs: number): StoredReply | undefined {
-    const stored = this.#stored.get(key)
-    return stored === undefined || isExpired(stored, nowMs) ? undefined : stored
-  }
-
-  /**
-   * Checks a command's Idempotency-Key. Returns the stored reply or a rejection if the command must not run.
-   * Otherwise registers the request as pending and returns null.
-   * @param hasReceipt The result of `ReceiptCapability.covers` for the command.
-   * @param scope The result of `ReceiptCapability.scopeOf` for the command.
-   */
-  begin(
-    userKey: UserIdempotencyKey,
-    requestId: number,
-    nowMs: number,
-    hasReceipt = false,
-    scope?: string,
-  ): Reply | IdempotencyRejection | null {
-    const id = idOf(userKey)
-    const pending = this.#pendingByKey.get(id)
-    const stored = this.#findStored(id, nowMs)
-    const existing = pending ?? stored
-    if (existing !== undefined) {
-      if (existing.requestHash !== userKey.requestHash) return { idempotencyError: 'reused' }
-      if (pending !== undefined) return { idempotencyError: 'in-progress' }
-      if (stored!.reply === null) return { idempotencyError: 'response-lost' }
-      return packr.unpack(Buffer.from(stored!.reply, 'latin1')) as Reply
+  /** Returns what the retries of a command have in common, or null if they are not deduplicated. */
+  identify({ command, principal, idempotency, session }: ClientCommand<Command>): SessionRequest | null {
+    if (idempotency === undefined) {
+      const found = session ?? this.#machine.sessionOf?.(command)
+      if (found === undefined) return null
+      const { sender, sequence, followsFailure = false } = found
+      return { type: 'broker', user: '', sender, sequence, part: '', requestHash: '', followsFailure }
     }
-    this.removeExpired(nowMs)
-    const slotKey = parseSlotKey(userKey)
-    if (slotKey === null && this.#receipts !== null) {
-      const hashes = receiptHashes(userKey, scope)
-      const earlier = this.#receipts.find(userKey.user, hashes)
-      if (earlier !== null) return earlier
-      if (hasReceipt)
-        return this.#admit({ ...userKey, hashes }, requestId, this.#receipts.memory.rejection(userKey.user))
-    }
-    const retiredError = slotKey && this.#checkRetired(slotKey)
-    if (retiredError !== null) return { idempotencyError: retiredError }
-    const advance = this.#sequenceAdvance(slotKey)
-    if (advance < 0) return { idempotencyError: 'superseded' }
-    const isReplacement = advance > 0 && this.#memory.of(userKey.user).freeBytes > -REPLACEMENT_SLACK_BYTES
-    return this.#admit(userKey, requestId, isReplacement ? null : this.#checkMemory(userKey, nowMs))
+    const request = requestOfKey(principal ?? ANONYMOUS.name, idempotency)
+    if (request.type === 'slot' || this.#receipts === null) return request
+    const receipts = this.#machine.receipts!
+    request.hashes = receiptHashes(idempotency, receipts.scopeOf?.(command))
+    request.hasReceipt = receipts.covers(command)
+    return request
   }
 
-  /** Registers a request as pending, unless it has reached a memory limit. */
-  #admit(userKey: PendingKey, requestId: number, limit: string | null): IdempotencyRejection | null {
+  /** Returns the stored reply or a rejection if a request has run or is running. */
+  find(request: SessionRequest, nowMs: number): Reply | RetryRejection | undefined {
+    const { user, sequence, part, requestHash, hashes } = request
+    const running = this.#deferred.size === 0 ? undefined : this.#deferred.get(idOf(request))
+    if (running) return reject(request, running.requestHash === requestHash ? 'in-progress' : 'reused')
+    const stored = this.#sessions.find(request, sequence, part, nowMs)
+    if (stored === undefined) return (hashes && this.#receipts!.find(user, hashes)) ?? undefined
+    if (stored.requestHash !== requestHash && stored.requestHash !== shortHashOf(request))
+      return reject(request, 'reused')
+    return stored.reply === null ? reject(request, 'response-lost') : (unpackReply(stored.reply) as Reply)
+  }
+
+  /** Registers a request that `find` does not know as pending. Returns a rejection if it must not run. */
+  begin(request: SessionRequest, requestId: number, nowMs: number): RetryRejection | null {
+    const staleness = this.#sessions.stalenessOf(request, request.sequence)
+    if (staleness !== null) return reject(request, staleness)
+    this.#sessions.removeExpired(nowMs)
+    const limit = request.hasReceipt
+      ? this.#receipts!.memory.rejection(request.user)
+      : this.#sessions.makeSpace(request, request.sequence, nowMs)
     if (limit !== null) return { idempotencyError: 'too-many', limit }
-    this.#pendingByKey.set(idOf(userKey), userKey)
-    this.#pendingByRequestId.set(requestId, userKey)
+    this.#pending.set(requestId, request)
     return null
   }
 
-  /** Returns how far a key's sequence number is ahead of its slot's, or 0 if there is no such slot. */
-  #sequenceAdvance(slotKey: SlotKey | null): number {
-    if (slotKey === null) return 0
-    return slotKey.sequence - (this.#slotOf(slotKey) ?? slotKey).sequence
-  }
-
-  #slotOf({ user, slotId }: SlotKey): Slot | undefined {
-    return this.#slots.get(user)?.get(slotId)
-  }
-
-  #checkRetired({ user, slotId, sequence }: SlotKey): IdempotencyErrorCode | null {
-    const retiredSequence = this.#retired.sequenceOf(user, slotId)
-    if (sequence > retiredSequence) return null
-    return sequence === retiredSequence ? 'response-lost' : 'superseded'
-  }
-
-  /** Returns null if another reply fits, or else the limit. Retires idle slots if memory is short or borrowed. */
-  #checkMemory(userKey: UserIdempotencyKey, nowMs: number): string | null {
-    const { usedBytes, limits } = this.#memory
-    const isBorrowing = usedBytes > (limits.sliceBytes?.() ?? usedBytes)
-    if (!isBorrowing && this.#memoryOf(userKey).fits(OVERHEAD_BYTES)) return null
-    this.#retireIdleSlots(userKey.user, nowMs)
-    if (!this.#memoryOf(userKey).fits(OVERHEAD_BYTES)) this.#trimRetiredSlots(userKey.user, nowMs)
-    return this.#memoryOf(userKey).rejection(OVERHEAD_BYTES)
-  }
-
-  /** Replies without a slot cannot be evicted, so they must leave memory for the user's slots. */
-  #memoryOf({ user, key }: UserIdempotencyKey): MemoryAccount {
-    const account = this.#memory.of(user)
-    return SLOT_KEY.test(key) ? account : account.resource('the store for keys without a slot')
-  }
-
-  /** Frees retired slots if they cause the shortage. Short-lived clients would otherwise block a user for a day. */
-  #trimRetiredSlots(user: string, nowMs: number): void {
-    const retired = this.#retired.memoryOf(user)
-    const activeBytes = (this.#slots.get(user)?.size ?? 0) * SLOT_BYTES
-    if (retired.usedBytes > activeBytes && !retired.fits(OVERHEAD_BYTES))
-      this.#retired.removeOldest(user, nowMs)
-  }
-
-  #retireIdleSlots(user: string, nowMs: number): void {
-    let count = 0
-    for (const [slotId, { sequence, replyIds }] of this.#slots.get(user) ?? []) {
-      if (count++ === RETIREMENTS_MAX) return
-      const { atMs } = this.#stored.get([...replyIds].at(-1)!)!
-      if (Math.abs(nowMs - atMs) < SLOT_RETENTION_MS_MIN) return
-      for (const id of replyIds) this.#remove(id)
-      this.#retired.add(user, slotId, sequence, atMs)
-    }
-  }
-
   /**
-   * Adds the events that store responses to `events`. Returns the replies, of which the stored ones are no
-   * longer volatile.
+   * Call this after a request's first decision. If that changed the state but did not reply, returns the event that
+   * marks the request as applied. A request with a receipt needs none.
    */
+  defer(requestId: number, hasChanges: boolean, context: DecisionContext): SessionEvent | null {
+    const request = this.#pending.get(requestId)
+    if (request === undefined) return null
+    this.#deferred.set(idOf(request), request)
+    return hasChanges && !request.hasReceipt ? this.#replyEvent(request, null, context) : null
+  }
+
+  /** Adds the events that store replies to `events`. Returns the replies, of which no stored one is volatile. */
   storeReplies<Event>(
     replies: readonly RequestReply<Reply>[],
     events: AdapterEvent<Event>[],
-    atMs: number,
+    context: DecisionContext,
   ): readonly RequestReply<Reply>[] {
     return replies.map((entry) => {
-      const userKey = this.#removePending(entry.requestId)
-      if (userKey === undefined || entry.isInterim === true) return entry
-      const internal: InternalEvent | null = userKey.hashes
-        ? this.#receipts!.eventFor(userKey.user, userKey.hashes, entry.reply, atMs)
-        : { kind: 'reply', ...userKey, atMs, reply: Buffer.from(packr.pack(entry.reply)) }
+      const { requestId, reply } = entry
+      const request = this.#pending.get(requestId)
+      if (request === undefined) return entry
+      this.#pending.delete(requestId)
+      if (this.#deferred.size > 0) this.#deferred.delete(idOf(request))
+      const isBroker = request.type === 'broker'
+      if (entry.isInterim || (isBroker && entry.isRepeatable && !request.followsFailure)) return entry
+      const isTooLarge = isBroker && spend(BROKER_REPLY_BYTES_MAX, reply) < 0
+      const internal = request.hasReceipt
+        ? this.#receipts!.eventFor(request.user, request.hashes!, reply, context.wallMs)
+        : this.#replyEvent(request, isTooLarge ? null : packReply(reply), context)
       if (internal !== null) events.push({ internal, event: null })
-      return { requestId: entry.requestId, reply: entry.reply }
+      return { requestId, reply }
     })
   }
 
-  #removePending(requestId: number): PendingKey | undefined {
-    const userKey = this.#pendingByRequestId.get(requestId)
-    this.#pendingByRequestId.delete(requestId)
-    if (userKey !== undefined) this.#pendingByKey.delete(idOf(userKey))
-    return userKey
+  /** Returns the event that stores the replies to items, or null if their user lacks the memory. */
+  itemsEvent({ user, sender, replies }: ItemReplies, context: DecisionContext): SessionEvent | null {
+    const parts = Array.from(replies, ([part, reply]) => ({ part, requestHash: '', reply }))
+    const event = this.#event({ type: 'items', user: user ?? '', sender }, 0, parts, context)
+    return this.#sessions.fits(event) ? event : null
   }
 
-  /**
-   * Returns the event that marks a key as used, for a command that changed the state but deferred its reply.
-   * Returns null if the command already has a reply, or gets a receipt.
-   */
-  deferredReplyEvent(requestId: number, atMs: number): InternalEvent | null {
-    const userKey = this.#pendingByRequestId.get(requestId)
-    return userKey === undefined || userKey.hashes ? null : { kind: 'reply', ...userKey, atMs, reply: null }
+  #replyEvent(request: SessionRequest, reply: string | null, context: DecisionContext): SessionEvent {
+    const requestHash = this.#isLegacy(context) ? request.requestHash : shortHashOf(request)
+    return this.#event(request, request.sequence, [{ part: request.part, requestHash, reply }], context)
   }
 
-  apply(event: InternalEvent): void {
-    if (event.kind === 'retired-slots') this.#retired.apply(event)
-    if (event.kind === 'key-receipts') this.#receipts?.apply(event)
-    if (event.kind !== 'reply') return
-    const { user, key, requestHash, atMs } = event
-    const stored = { user, key, requestHash, atMs, reply: event.reply?.toString('latin1') ?? null }
-    const id = idOf(event)
-    const slotKey = parseSlotKey(event)
-    this.#remove(id)
-    if (slotKey !== null) {
-      const { slotId, sequence } = slotKey
-      const advance = this.#sequenceAdvance(slotKey)
-      if (advance < 0) return
-      if (advance > 0) for (const replaced of this.#slotOf(slotKey)!.replyIds) this.#remove(replaced)
-      const slots = getOrCreate(this.#slots, user, () => new Map())
-      getOrCreate(slots, slotId, () => ({ sequence, replyIds: new Set<string>() })).replyIds.add(id)
-    }
-    this.#stored.set(id, stored)
-    this.#memoryOf(stored).add(bytesOf(stored))
-  }
-
-  *checkpoint(): Generator<InternalEvent, void, undefined> {
-    for (const [, { reply, ...stored }] of this.#stored.checkpointEntries()) {
-      const isGone = reply === null || this.#lastExpiryMs - stored.atMs >= RETENTION_MS
-      yield { kind: 'reply', ...stored, reply: isGone ? null : Buffer.from(reply, 'latin1') }
-    }
-    yield* this.#receipts?.checkpoint() ?? []
-    // These come last, to include the slots that were retired during the checkpoint.
-    yield* this.#retired.checkpoint()
-  }
-
-  /**
-   * Continues the scan that frees expired replies, or starts one at most once a minute. Clients see no change,
-   * because lookups already ignore expired replies.
-   */
-  removeExpired(nowMs: number): void {
-    if (this.#expiryScan === null) {
-      if (Math.abs(nowMs - this.#lastExpiryMs) < EXPIRY_INTERVAL_MS) return
-      this.#lastExpiryMs = nowMs
-      this.#retired.removeExpired((atMs) => isExpired({ atMs }, nowMs))
-      this.#expiryScan = this.#stored.checkpointEntries()
-    }
-    for (let count = 0; count < EXPIRY_CHECKS_MAX; count++) {
-      const next = this.#expiryScan.next()
-      if (next.done === true) {
-        this.#expiryScan = null
-        return
-      }
-      const [key, stored] = next.value
-      if (isExpired(stored, nowMs)) this.#remove(key)
+  #event(id: SessionId, sequence: number, replies: SessionReply[], context: DecisionContext): SessionEvent {
+    const { type, user, sender } = id
+    const { timeline } = this.#sessions
+    const isLegacy = this.#isLegacy(context)
+    return {
+      kind: 'session',
+      type,
+      user,
+      sender,
+      sequence,
+      atMs: context.wallMs,
+      timeline,
+      isLegacy,
+      replies,
     }
   }
 
-  #remove(key: string): void {
-    const stored = this.#stored.get(key)
-    if (stored === undefined) return
-    this.#stored.delete(key)
-    this.#memoryOf(stored).add(-bytesOf(stored))
-    const slotId = parseSlotKey(stored)?.slotId
-    if (slotId === undefined) return
-    const slots = this.#slots.get(stored.user)!
-    const { replyIds } = slots.get(slotId)!
-    replyIds.delete(key)
-    if (replyIds.size === 0) slots.delete(slotId)
-    if (slots.size === 0) this.#slots.delete(stored.user)
+  #isLegacy({ featureLevel }: DecisionContext): boolean {
+    return featureLevel < SESSIONS_LEVEL && this.#sessions.isLegacy
   }
 }
 
-/** The parts of an Idempotency-Key that names a slot. */
-interface SlotKey {
-  readonly user: string
-  readonly slotId: string
-  readonly sequence: number
+function reject({ type }: SessionRequest, idempotencyError: IdempotencyErrorCode): RetryRejection {
+  if (type !== 'broker') return { idempotencyError }
+  return idempotencyError === 'in-progress' ? STILL_RUNNING : REPLIES_LOST
 }
 
-function parseSlotKey({ user, key }: UserIdempotencyKey): SlotKey | null {
-  const match = SLOT_KEY.exec(key)
-  return match && { user, slotId: match[1]!, sequence: Number(match[2]) }
+function shortHashOf({ type, requestHash }: SessionRequest): string {
+  return type === 'slot' ? requestHash.slice(0, SLOT_HASH_LENGTH) : requestHash
 }
 
-/**
- * Returns true if a stored reply has expired. A timestamp far in the future also counts, because it came from
- * a wrong clock.
- */
-function isExpired({ atMs }: Pick<StoredReply, 'atMs'>, nowMs: number): boolean {
-  return Math.abs(nowMs - atMs) >= RETENTION_MS
+function idOf({ type, user, sender, sequence, part }: SessionRequest): string {
+  return JSON.stringify([type, user, sender, sequence, part])
 }
 
-/**
- * Returns the map key for a user's Idempotency-Key. The length prefix prevents collisions between users,
- * whatever characters their names contain.
- */
-function idOf({ user, key }: UserIdempotencyKey): string {
-  return `${user.length} ${user}${key}`
-}
-
-function bytesOf({ user, key, requestHash, reply }: StoredReply): number {
-  const overheadBytes = OVERHEAD_BYTES + (SLOT_KEY.test(key) ? SLOT_BYTES : 0)
-  return overheadBytes + 2 * (user.length + key.length) + requestHash.length + (reply?.length ?? 0)
+/** Subtracts the lengths of a value's strings and Buffers from `bytes`. Stops when the result is negative. */
+function spend(bytes: number, value: unknown): number {
+  if (typeof value === 'string' || value instanceof Uint8Array) return bytes - value.length
+  if (typeof value !== 'object' || value === null) return bytes
+  let left = bytes
+  for (const item of Array.isArray(value) ? value : Object.values(value)) {
+    left = spend(left, item)
+    if (left < 0) break
+  }
+  return left
 }
 
 /** Returns the HTTP error response for a command that was rejected because of its Idempotency-Key. */

@@ -5,6 +5,7 @@ import { IdempotencyStore } from './idempotency-store.ts'
 import { receiptHashes } from './receipt-hashes.ts'
 import { ReceiptMemory } from './receipt-memory.ts'
 import { ReceiptStore } from './receipt-store.ts'
+import { SessionTable } from './session-table.ts'
 
 const DAY_MS = 86_400_000
 const MARGIN_MS = 900_000
@@ -16,7 +17,11 @@ function createFixture(memory = new ReceiptMemory()) {
   const environment = Object.assign(clock, { expiryMs: () => clock.wallMs() })
   const pool = new MemoryPool()
   const store = new ReceiptStore(CODEC, memory, pool, environment)
-  const keys = new IdempotencyStore(new MemoryPool(), store)
+  const keys = new IdempotencyStore<null, string>(
+    new SessionTable(new MemoryPool()),
+    { receipts: CODEC },
+    store,
+  )
   const add = (aheadMs = 0) =>
     store.apply(store.eventFor('ann', receiptHashes(KEY), 'done', clock.wallMs() + aheadMs)!)
   return { environment, pool, store, keys, add, find: (user = 'ann') => store.find(user, receiptHashes(KEY)) }
@@ -35,8 +40,9 @@ test('restores receipts from a checkpoint', () => {
   const first = createFixture()
   const next = createFixture()
   first.add()
-  for (const event of first.keys.checkpoint()) next.keys.apply(event)
-  expect([next.keys.has(KEY, 0), next.keys.begin(KEY, 1, 0, true)]).toEqual([true, 'done'])
+  for (const event of first.store.checkpoint()) next.store.apply(event)
+  const request = next.keys.identify({ kind: 'command', command: null, principal: 'ann', idempotency: KEY })!
+  expect(next.keys.find(request, 0)).toBe('done')
 })
 
 test('expires nothing while the clock is not trusted', () => {

@@ -21,14 +21,14 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
 
       edit(
         `${STATE}/keyspace-machine.js`,
-        'reply: result }',
-        'reply: result, isVolatile: events.length === 0 }',
+        'reply: result, isRepeatable }',
+        'reply: result, isRepeatable, isVolatile: isRepeatable }',
       ),
     ],
   },
   {
     name: 'a retried batch runs twice',
-    edits: [edit(`${STATE}/keyspace-machine.js`, 'sequence <= receipt.sequence', 'false')],
+    edits: [edit(`${STATE}/keyspace-machine.js`, 'sessionOf(command) {', 'sessionOf(command) { return;')],
   },
   {
     name: 'a new leader expires keys by its wall clock',

@@ -126,7 +126,7 @@ export class WorkDispatcher {
         command,
       })
     }
-    // A receipt confirms a repeated report even after its queue was deleted.
+    // A stored status confirms a repeated report even after its queue was deleted.
     if (this.#queues.get(queue) === undefined && statuses.every((status) => status === 'lease-lost'))
       return yield replyWith(requestId, queueNotFound(queue))
     if (take === undefined) return yield replyWith(requestId, { kind: 'polled', statuses, jobs: [] })
@@ -242,18 +242,19 @@ export class WorkDispatcher {
     context: ServiceContext,
   ): Steps<ReportStatus[]> {
     const statuses = yield* this.#report(queue, user, reports, context)
-    const needsReceipt = ({ action }: JobReport) =>
-      action === 'complete' ? !this.#jobs.retainsCompleted(queue) : action !== 'renew'
-    const earlierStatusOf = (report: JobReport) => this.#queues.receipts.statusOf({ queue, user }, report)
-    const accepted = reports
-      .map((report, index) => [report, statuses[index]!] as const)
-      .filter(
-        ([report, status]) => status !== 'lease-lost' && needsReceipt(report) && !earlierStatusOf(report),
-      )
-    if (accepted.length > 0) yield this.#queues.receipts.add({ queue, user }, accepted)
-    return statuses.map((status, index) =>
-      status === 'lease-lost' ? (earlierStatusOf(reports[index]!) ?? status) : status,
-    )
+    const replies = new Map<string, ReportStatus>()
+    for (const [index, { id, token, action }] of reports.entries()) {
+      const status = statuses[index]!
+      const isLost = status === 'lease-lost'
+      if (action === 'renew' || (action === 'complete' && !isLost && this.#jobs.retainsCompleted(queue)))
+        continue
+      const item = `${action} ${token} ${id}`
+      const earlier = context.itemReplyOf(user, queue, item) ?? replies.get(item)
+      if (isLost) statuses[index] = (earlier as ReportStatus | undefined) ?? status
+      else if (earlier === undefined) replies.set(item, status)
+    }
+    if (replies.size > 0) yield { events: [], itemReplies: { user, sender: queue, replies } }
+    return statuses
   }
 
   *#report(

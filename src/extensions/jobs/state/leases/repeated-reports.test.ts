@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { SchedulerFixture } from '../../../../../test/support/fixtures/scheduler-fixture.ts'
-import { unlimitedMemory } from '../../../../state-machine/service/memory-budget.ts'
-import { RECEIPT_RETENTION_MS, RECEIPTS_MAX, ReportReceipts } from './report-receipts.ts'
+import type { SessionEvent } from '../../../../state-machine/service/adapter/adapter-event.ts'
+import { ITEM_RETENTION_MS } from '../../../../state-machine/service/requests/session-table.ts'
 
 const ACTIONS = ['complete', 'fail', 'release'] as const
 const retry = { delay_ms: 1, attempts: 5 }
@@ -28,29 +28,16 @@ describe.each([
         return { lease, end }
       })
       fixture.jobs.events.splice(0, fixture.jobs.events.length, ...fixture.jobs.machine.checkpoint())
+      fixture.jobs.sessionEvents = [...fixture.jobs.sessions.checkpoint()] as SessionEvent[]
       fixture.restart()
-      const eventCount = fixture.jobs.events.length
+      const countEvents = () => fixture.jobs.events.length + fixture.jobs.sessionEvents.length
+      const eventCount = countEvents()
       for (const { lease, end } of attempts)
         for (const action of ACTIONS)
           expect(fixture.report('w', action, lease)).toBe(action === end ? 'ok' : 'lease-lost')
-      expect(fixture.jobs.events).toHaveLength(eventCount)
-      fixture.pass(RECEIPT_RETENTION_MS)
+      expect(countEvents()).toBe(eventCount)
+      fixture.pass(ITEM_RETENTION_MS)
       expect(fixture.report('w', 'fail', attempts[0]!.lease)).toBe('lease-lost')
     },
   )
-})
-
-it('keeps only the newest receipts of each user, and frees their memory', () => {
-  const { responses } = unlimitedMemory()
-  const receipts = new ReportReceipts(responses)
-  const event = { kind: 'receipts', queue: 'w', user: 'ann' } as const
-  const has = (user: string, token: number) =>
-    receipts.statusOf({ queue: 'w', user }, { id: 'j', token, action: 'fail' }) === 'ok'
-  receipts.apply({
-    ...event,
-    added: Array.from({ length: RECEIPTS_MAX + 1 }, (_, token) => `fail ${token} j`),
-  })
-  expect([has('ann', 0), has('ann', 1), has('bob', 1)]).toEqual([false, true, false])
-  receipts.apply({ ...event, added: null })
-  expect(responses.usedBytes).toBe(0)
 })

@@ -1,0 +1,289 @@
+import { textBytes } from '../../../base/byte-account.ts'
+import { getOrCreate, sumBy } from '../../../base/collections.ts'
+import type { MemoryAccount, MemoryPool } from '../../../base/memory-pool.ts'
+import { StateMap } from '../../state-map.ts'
+import type { InternalEvent, SessionEvent, SessionReply, SessionType } from '../adapter/adapter-event.ts'
+import { RetiredSlots } from './retired-slots.ts'
+
+/** Identifies a session. Each user has its own senders of each type. */
+export type SessionId = Pick<SessionEvent, 'type' | 'user' | 'sender'>
+
+interface StoredReply extends SessionReply {
+  readonly atMs: number
+}
+
+/** The latest request of a sender, with a reply for each of its parts, oldest first. */
+interface StoredSession extends SessionId {
+  readonly sequence: number
+  readonly replies: StateMap<string, StoredReply>
+  bytes: number
+}
+
+/** The number of replies that a session of the type `items` keeps. */
+export const ITEMS_MAX = 1_000
+/** The minimum time for which the reply to an item is kept. A new leader restarts it. */
+export const ITEM_RETENTION_MS = 600_000
+const KEY_RETENTION_MS = 24 * 60 * 60 * 1000
+/** Each start of a broker adds a session. The one that has been idle longest is dropped. */
+const BROKERS_MAX = 256
+/** The minimum time between two scans for expired replies. */
+const EXPIRY_INTERVAL_MS = 60_000
+/** The number of replies that one call of `removeExpired` checks. */
+const EXPIRY_CHECKS_MAX = 1_000
+/** How long the reply in a slot is stored even if memory is short. */
+const SLOT_RETENTION_MS_MIN = 120_000
+/** The number of idle slots that one request retires. */
+const RETIREMENTS_MAX = 500
+/** How far a user may exceed the memory limit and still reuse slots, whose replies vary in size. */
+const REPLACEMENT_SLACK_BYTES = 65_536
+/** The estimated memory of a reply to a key, of a session with a sender, and of an item, without their strings. */
+const REPLY_BYTES = 300
+const SESSION_BYTES = 400
+const ITEM_BYTES = 150
+
+/** The estimated memory of an empty session of items, with its user's map and memory accounts. */
+const ITEMS_BYTES = 1_500
+
+/** Keys and items cannot be evicted, so each has a share that leaves memory for the user's slots. */
+const RESOURCES = { key: 'the store for keys without a slot', items: 'the list of report receipts' }
+
+/**
+ * The replies that a partition keeps for retries: for each sender, those of the request with the highest sequence
+ * number (as in NFSv4.1 sessions, RFC 8881 section 2.10.6). Memory therefore depends on the number of senders, not on
+ * their request rates. See `SessionType` for the senders.
+ */
+export class SessionTable {
+  /** False once the log has a session in the format of feature level 2, which proves that level (ADR 140). */
+  isLegacy = true
+  readonly timeline: number
+  readonly #memory: MemoryPool
+  /** The sessions by type, user and sender, least recently used first. */
+  readonly #sessions: Record<SessionType, Map<string, StateMap<string, StoredSession>>> = {
+    key: new Map(),
+    slot: new Map(),
+    broker: new Map(),
+    items: new Map(),
+  }
+  readonly #retired: RetiredSlots
+  #resumedMs = Number.NEGATIVE_INFINITY
+  #lastExpiryMs = Number.NEGATIVE_INFINITY
+  /** The rest of the scan for expired replies, if one is in progress. */
+  #expiryScan: Iterator<[StoredSession, StoredReply], void> | null = null
+
+  /** `timeline` increases whenever the log may have lost committed events. */
+  constructor(memory: MemoryPool, timeline = 0) {
+    this.#memory = memory
+    this.timeline = timeline
+    this.#retired = new RetiredSlots(memory)
+  }
+
+  #get({ type, user, sender }: SessionId): StoredSession | undefined {
+    return this.#sessions[type].get(user)?.get(sender)
+  }
+
+  /** Returns the stored reply to a part of a request, unless it was replaced or has expired. */
+  find(id: SessionId, sequence: number, part: string, nowMs: number): SessionReply | undefined {
+    const session = this.#get(id)
+    const stored = session?.sequence === sequence ? session.replies.get(part) : undefined
+    return stored === undefined || this.#isExpired(id.type, stored.atMs, nowMs) ? undefined : stored
+  }
+
+  /** See `ServiceContext.itemReplyOf`. */
+  itemReplyOf(user: string | null, sender: string, item: string, nowMs: number): string | undefined {
+    return this.find({ type: 'items', user: user ?? '', sender }, 0, item, nowMs)?.reply ?? undefined
+  }
+
+  /** Returns why a request without a stored reply must not run, or null if it is new. */
+  stalenessOf(id: SessionId, sequence: number): 'response-lost' | 'superseded' | null {
+    const retiredSequence = id.type === 'slot' ? this.#retired.sequenceOf(id.user, id.sender) : -1
+    if (sequence === retiredSequence) return 'response-lost'
+    return sequence < Math.max(retiredSequence, this.#get(id)?.sequence ?? -1) ? 'superseded' : null
+  }
+
+  /** Returns null if another reply fits, or else the limit. Retires idle slots if memory is short or borrowed. */
+  makeSpace(id: SessionId, sequence: number, nowMs: number): string | null {
+    if (id.type === 'broker') return null
+    const isReplacement = sequence > (this.#get(id)?.sequence ?? sequence)
+    if (isReplacement && this.#memory.of(id.user).freeBytes > -REPLACEMENT_SLACK_BYTES) return null
+    const { usedBytes, limits } = this.#memory
+    const isBorrowing = usedBytes > (limits.sliceBytes?.() ?? usedBytes)
+    if (!isBorrowing && this.#memoryOf(id).fits(REPLY_BYTES)) return null
+    this.#retireIdleSlots(id.user, nowMs)
+    if (!this.#memoryOf(id).fits(REPLY_BYTES)) this.#trimRetiredSlots(id.user, nowMs)
+    return this.#memoryOf(id).rejection(REPLY_BYTES)
+  }
+
+  /** Returns true if the user has the memory for an event with items. */
+  fits(event: SessionEvent): boolean {
+    this.removeExpired(event.atMs)
+    return this.#memoryOf(event).fits(ITEMS_BYTES + sumBy(event.replies, (reply) => bytesOf(event, reply)))
+  }
+
+  #memoryOf({ type, user }: SessionId): MemoryAccount {
+    const account = this.#memory.of(user)
+    return type === 'key' || type === 'items' ? account.resource(RESOURCES[type]) : account
+  }
+
+  #retireIdleSlots(user: string, nowMs: number): void {
+    let count = 0
+    for (const [, slot] of this.#sessions.slot.get(user)?.entries() ?? []) {
+      const [, { atMs }] = [...slot.replies.entries()].at(-1)!
+      if (count++ === RETIREMENTS_MAX || Math.abs(nowMs - atMs) < SLOT_RETENTION_MS_MIN) return
+      this.#remove(slot)
+      this.#retired.add(user, slot.sender, slot.sequence, atMs)
+    }
+  }
+
+  /** Frees retired slots if they cause the shortage. Short-lived clients would otherwise block a user for a day. */
+  #trimRetiredSlots(user: string, nowMs: number): void {
+    const retired = this.#retired.memoryOf(user)
+    const activeBytes = (this.#sessions.slot.get(user)?.size ?? 0) * SESSION_BYTES
+    if (retired.usedBytes > activeBytes && !retired.fits(REPLY_BYTES)) this.#retired.removeOldest(user, nowMs)
+  }
+
+  apply(event: Extract<InternalEvent, { kind: 'session' | 'retired-slots' }>): void {
+    if (event.kind === 'retired-slots') this.#retired.apply(event)
+    else if (event.replies.length > 0) this.#store(event)
+  }
+
+  #store(event: SessionEvent): void {
+    const { type, user, sender, sequence, atMs } = event
+    this.isLegacy &&= event.isLegacy
+    const sessions = getOrCreate(this.#sessions[type], user, () => new StateMap())
+    let session = sessions.get(sender)
+    if (session !== undefined && sequence < session.sequence) return
+    const bytesBefore = session?.bytes ?? 0
+    if (session?.sequence !== sequence) {
+      // A running checkpoint skips the moved session, which is safe because this event has its whole state.
+      sessions.delete(sender)
+      session = {
+        type,
+        user,
+        sender,
+        sequence,
+        replies: new StateMap(),
+        bytes: type === 'items' ? ITEMS_BYTES : 0,
+      }
+      sessions.set(sender, session)
+    }
+    // A restore or an unsafe recovery may have lost the events with which an erasure discarded the replies.
+    const isDiscarded = type === 'broker' && event.timeline !== this.timeline
+    for (const { part, requestHash, reply } of event.replies) {
+      const stored = { part, requestHash, reply: isDiscarded ? null : reply, atMs }
+      removeReply(session, part)
+      session.replies.set(part, stored)
+      session.bytes += bytesOf(session, stored)
+    }
+    if (type === 'items')
+      for (const [part] of session.replies.entries()) {
+        if (session.replies.size <= ITEMS_MAX) break
+        removeReply(session, part)
+      }
+    if (type === 'broker' && sessions.size > BROKERS_MAX) sessions.delete(sessions.entries().next().value![0])
+    if (session.bytes !== bytesBefore) this.#memoryOf(session).add(session.bytes - bytesBefore)
+  }
+
+  #remove(session: StoredSession): void {
+    const { type, user, sender, bytes } = session
+    const sessions = this.#sessions[type].get(user)!
+    sessions.delete(sender)
+    if (sessions.size === 0) this.#sessions[type].delete(user)
+    this.#memoryOf(session).add(-bytes)
+  }
+
+  /** Returns the events that discard the replies to brokers, which can hold deleted values. */
+  discardEvents(): SessionEvent[] {
+    return Array.from(this.#replies(['broker']), ([session, stored]) =>
+      this.#eventOf(session, [{ ...stored, reply: null }]),
+    )
+  }
+
+  *checkpoint(): Generator<InternalEvent, void, undefined> {
+    for (const [session, stored] of this.#replies(['key', 'slot', 'broker'])) {
+      const isGone = this.#lastExpiryMs > stored.atMs && this.#isExpired(session.type, stored.atMs)
+      yield this.#eventOf(session, [isGone ? { ...stored, reply: null } : stored])
+    }
+    // Only one event for all items preserves their order, by which they are evicted.
+    for (const session of this.#sessionsOf('items'))
+      yield this.#eventOf(
+        session,
+        Array.from(session.replies.entries(), ([, stored]) => stored),
+      )
+    // These come last, to include the slots that were retired during the checkpoint.
+    yield* this.#retired.checkpoint()
+  }
+
+  #eventOf({ type, user, sender, sequence }: StoredSession, replies: readonly StoredReply[]): SessionEvent {
+    const { isLegacy, timeline } = this
+    const { atMs } = replies.at(-1)!
+    return { kind: 'session', type, user, sender, sequence, atMs, timeline, isLegacy, replies }
+  }
+
+  *#sessionsOf(type: SessionType): Generator<StoredSession, void, undefined> {
+    for (const sessions of [...this.#sessions[type].values()])
+      for (const [, session] of sessions.checkpointEntries()) yield session
+  }
+
+  /** Yields the current replies. The table may change between two of them. */
+  *#replies(types: readonly SessionType[]): Generator<[StoredSession, StoredReply], void, undefined> {
+    for (const type of types)
+      for (const session of this.#sessionsOf(type))
+        for (const [, stored] of session.replies.checkpointEntries())
+          if (this.#get(session) === session) yield [session, stored]
+  }
+
+  /** Call this after the replay. */
+  resume(nowMs: number): void {
+    this.#resumedMs = nowMs
+    this.removeExpired(nowMs)
+  }
+
+  /**
+   * Continues the scan that frees expired replies, or starts one at most once a minute. Clients see no change,
+   * because lookups already ignore expired replies.
+   */
+  removeExpired(nowMs: number): void {
+    if (this.#expiryScan === null) {
+      if (Math.abs(nowMs - this.#lastExpiryMs) < EXPIRY_INTERVAL_MS) return
+      this.#lastExpiryMs = nowMs
+      this.#retired.removeExpired((atMs) => this.#isExpired('slot', atMs))
+      this.#expiryScan = this.#replies(['items', 'slot', 'key'])
+    }
+    for (let count = 0; count < EXPIRY_CHECKS_MAX; count++) {
+      const next = this.#expiryScan.next()
+      if (next.done === true) {
+        this.#expiryScan = null
+        return
+      }
+      const [session, { part, atMs }] = next.value
+      if (!this.#isExpired(session.type, atMs, nowMs)) continue
+      this.#memoryOf(session).add(-removeReply(session, part))
+      if (session.replies.size === 0) this.#remove(session)
+    }
+  }
+
+  /** A timestamp far in the future also counts as expired, because it came from a wrong clock. */
+  #isExpired(type: SessionType, atMs: number, nowMs = this.#lastExpiryMs): boolean {
+    if (type === 'items') return Math.abs(nowMs - Math.max(atMs, this.#resumedMs)) >= ITEM_RETENTION_MS
+    return type !== 'broker' && Math.abs(nowMs - atMs) >= KEY_RETENTION_MS
+  }
+}
+
+/** Removes a reply, if it exists, and returns its memory. */
+function removeReply(session: StoredSession, part: string): number {
+  const stored = session.replies.get(part)
+  if (stored === undefined) return 0
+  const bytes = bytesOf(session, stored)
+  session.replies.delete(part)
+  session.bytes -= bytes
+  return bytes
+}
+
+/** Brokers are not charged, because no user could free their memory. Their number and replies have limits instead. */
+function bytesOf({ type, user, sender }: SessionId, { part, requestHash, reply }: SessionReply): number {
+  if (type === 'broker') return 0
+  if (type === 'items') return ITEM_BYTES + textBytes(part)
+  const textLength =
+    2 * (user.length + sender.length + part.length) + requestHash.length + (reply?.length ?? 0)
+  return REPLY_BYTES + (type === 'slot' ? SESSION_BYTES : 0) + textLength
+}
