@@ -45,6 +45,7 @@ export class PartitionLeaderRpc {
    * no leader is known.
    *
    * The promise resolves to the response, or to undefined if the request failed and its outcome is unknown.
+   * It also fails when another broker takes over, because a leader that is paused keeps its connection open.
    * It resolves to null if `topicId` is given and the leader's topic of that name has a different id.
    */
   request(
@@ -58,7 +59,8 @@ export class PartitionLeaderRpc {
     const node = this.#registry.leaderNode(topic, index)
     if (node === null || node === this.#registry.nodeId) return null
     const request: PartitionRequest<unknown> = [topic, index, topicId, body]
-    return tryRequest(this.#peers, node, name, request, REQUEST_MS_MAX, client)
+    const hasNewLeader = () => (this.#registry.leaderNode(topic, index) ?? node) !== node
+    return tryRequest(this.#peers, node, name, request, REQUEST_MS_MAX, client, hasNewLeader)
   }
 
   /** Serves requests from other brokers to the state machines of an internal topic. */

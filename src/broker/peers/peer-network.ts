@@ -273,11 +273,18 @@ export class PeerNetwork {
    * Calls the request handler `name` on `node` and resolves with its response. Rejects with a
    * PeerRequestError. `client` names the queue of a forwarded request (see `PeerRequests`).
    */
-  request(node: number, name: string, body: unknown, timeoutMs: number, client?: string): Promise<unknown> {
+  request(
+    node: number,
+    name: string,
+    body: unknown,
+    timeoutMs: number,
+    client?: string,
+    isAbandoned?: () => boolean,
+  ): Promise<unknown> {
     const requests = this.#pairOf(node)?.requests ?? null
     return requests === null
       ? Promise.reject(peerUnreachableError(name))
-      : requests.request(name, body, timeoutMs, client)
+      : requests.request(name, body, timeoutMs, client, isAbandoned)
   }
 
   /** Sends one request to a broker known only by its address, for example to join its cluster. */

@@ -24,6 +24,8 @@ const FORWARDED_MAX = 100_000
 /** Unsent bytes above which forwarded requests and their responses wait, so that Raft messages still fit. */
 const FORWARDING_BYTES_MAX = 256 * 1024
 const FORWARDING_SLICE_MS = 5
+/** A leader that hands over its partition still sends its last responses, so a new request is not abandoned. */
+const ABANDON_AGE_MS_MIN = 500
 const CLIENT_LENGTH_MAX = 300
 /** New requests fail as overloaded once the connection has this many unsent bytes. */
 const REQUEST_BACKLOG_BYTES_MAX = 1024 * 1024
@@ -120,6 +122,7 @@ interface PendingRequest {
   readonly timer: Timer | null
   readonly timeoutMs: number
   readonly sentMs: number
+  readonly isAbandoned: (() => boolean) | undefined
   readonly resolve: (response: unknown) => void
   readonly reject: (error: PeerRequestError) => void
 }
@@ -176,8 +179,15 @@ export class PeerRequests implements RequesterConnection {
   /**
    * Sends a request and resolves with the response. Rejects with a PeerRequestError. Requests with the same
    * `client` are handled in order, and time out up to a second late.
+   * @param isAbandoned Called once per second. If it returns true, the request fails as 'lost'.
    */
-  request(name: string, body: unknown, timeoutMs: number, client?: string): Promise<unknown> {
+  request(
+    name: string,
+    body: unknown,
+    timeoutMs: number,
+    client?: string,
+    isAbandoned?: () => boolean,
+  ): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const connection = this.#connection
       if (connection.isClosed) throw peerUnreachableError(name)
@@ -196,7 +206,7 @@ export class PeerRequests implements RequesterConnection {
       const environment = this.#environment
       const timer = queue === null ? environment.setTimer(timeoutMs, () => this.#timeOut(id)) : null
       const sentMs = environment.monotonicMs()
-      this.#pending.set(id, { name, limitKey, timer, timeoutMs, sentMs, resolve, reject })
+      this.#pending.set(id, { name, limitKey, timer, timeoutMs, sentMs, isAbandoned, resolve, reject })
       addTo(this.#outgoingCounts, limitKey, 1)
       if (queue === null) this.#send(TRANSPORT_FRAME_KINDS.request, message)
       else
@@ -206,11 +216,15 @@ export class PeerRequests implements RequesterConnection {
     })
   }
 
-  /** Fails the forwarded requests that have timed out. Call once per second. */
+  /** Fails the forwarded requests that have timed out, and the abandoned ones. Call once per second. */
   tick(): void {
     const nowMs = this.#environment.monotonicMs()
-    for (const [id, { timer, sentMs, timeoutMs }] of this.#pending)
-      if (timer === null && nowMs - sentMs >= timeoutMs) this.#timeOut(id)
+    for (const [id, { name, timer, sentMs, timeoutMs, isAbandoned }] of this.#pending) {
+      const ageMs = nowMs - sentMs
+      if (timer === null && ageMs >= timeoutMs) this.#timeOut(id)
+      else if (ageMs >= ABANDON_AGE_MS_MIN && isAbandoned?.())
+        this.#fail(id, 'lost', `the inter-broker ${name} request was abandoned before its response arrived`)
+    }
   }
 
   /** Call when the connection has sent some of its buffered bytes. */
