@@ -664,6 +664,7 @@ export const PURE_EXCEPTIONS = [
   'src/state-machine/service/input/source-log.ts',
   'src/state-machine/service/host/service-host.ts',
   'src/state-machine/service/service-port.ts',
+  'src/state-machine/service/request-queue.ts',
   'src/state-machine/service/host/service-instance.ts',
   'src/state-machine/service/input/input-client.ts',
   'src/state-machine/event-writer.ts',

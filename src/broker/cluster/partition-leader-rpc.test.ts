@@ -1,12 +1,12 @@
-import { settled } from '../../../test/support/runtime/wait.ts'
-import { PeerRequests } from '../peers/peer-requests.ts'
-import type { FrameConnection } from '../peers/frame-connection.ts'
-import { ManualEnvironment } from '../../base/environment.ts'
 import { expect, it } from 'vitest'
+import { settled } from '../../../test/support/runtime/wait.ts'
+import { ManualEnvironment } from '../../base/environment.ts'
 import { integerInRange, type PeerSchema } from '../../base/peer-schemas.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { FrameConnection } from '../peers/frame-connection.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
+import { PeerRequests } from '../peers/peer-requests.ts'
 import { PartitionLeaderRpc } from './partition-leader-rpc.ts'
 
 it('does not serve a request for a topic with the same name but a different ID', async () => {

@@ -6,6 +6,8 @@ import { COUNTER_METRICS } from './counter-metrics.ts'
 export const counterManifest = {
   name: 'counters',
   partitionCount: 4,
+  // The size is in plain increments, and amounts to a few milliseconds of work.
+  batching: { countMax: 4_000, sizeMax: 4_000, isSerial: true },
   partitionsPerProcess: 3,
   memoryWeight: 25,
   sourceOption: COUNTER_ENABLE,

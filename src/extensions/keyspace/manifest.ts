@@ -5,6 +5,8 @@ import { KEYSPACE_METRICS } from './keyspace-metrics.ts'
 export const keyspaceManifest = {
   name: 'keyspace',
   partitionCount: 1,
+  // The size is in bytes.
+  batching: { countMax: 1_024, sizeMax: 512 * 1024, isSerial: true },
   memoryWeight: 20,
   commandBeforeErasure: { kind: 'discard-replies' },
   resourceTypes: [

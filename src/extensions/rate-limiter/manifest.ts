@@ -5,6 +5,8 @@ import { LIMIT_METRICS } from './metrics.ts'
 export const rateLimiterManifest = {
   name: 'rate-limiter',
   partitionCount: 4,
+  // The size is in checks. They wait for no commit, so a batch need not wait for the previous one.
+  batching: { countMax: 1_000, sizeMax: 1_000, isSerial: false },
   partitionsPerProcess: 3,
   memoryWeight: 25,
   resourceTypes: [{ name: 'limit', description: 'rate limit domain', order: 1 }],

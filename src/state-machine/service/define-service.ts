@@ -17,6 +17,7 @@ import { ServiceHost } from './host/service-host.ts'
 import type { DigestFactory } from './input/source-digest.ts'
 import type { LinkCapability, LinkHandler } from './linked-resource.ts'
 import { MemoryBudget, type MemoryConfig, type MemorySplit, type ReplicaCounts } from './memory-budget.ts'
+import type { Batching } from './request-queue.ts'
 import type { LegacySessionCodec } from './requests/legacy-sessions.ts'
 import type { RowKind } from './requests/relayed-rows.ts'
 import type { MachineFactory, PartitionId, ServiceMachine } from './service-machine.ts'
@@ -76,6 +77,8 @@ export interface ServiceSources {
 export interface HostingManifest extends ServiceManifest {
   /** Overrides of how the service's memory is divided. */
   readonly memorySplit?: Partial<MemorySplit>
+  /** Required if the service's endpoints queue requests, with `ServicePort.share` or `queueOf`. */
+  readonly batching?: Batching
   /** The metrics that the state machines report through `samples`. */
   readonly metrics?: readonly ServiceMetric[]
   readonly sources?: Omit<ServiceSources, 'createDigest'>
@@ -181,6 +184,7 @@ export interface RoutePort<Command, Reply, Query = never>
     | 'hasDenyRule'
     | 'credentialIdOf'
     | 'query'
+    | 'share'
     | 'isUnused'
     | 'isIsolated'
     | 'partitionCount'
@@ -264,6 +268,7 @@ export function defineService<
 /** Fields that `defineService` accepts, but that the broker reads before it loads a lazy service's code. */
 const HOSTING_FIELDS = [
   'memorySplit',
+  'batching',
   'metrics',
   'sources',
   'workersReadTopics',
@@ -344,6 +349,7 @@ function createService<Command, Event, Reply, Query>(
           ...dependencies,
           name,
           metrics,
+          batching: manifest.batching,
           userPercent: dependencies.memory.userPercent,
           budget: new MemoryBudget(name, replicaCounts, dependencies.memory, manifest.memorySplit),
           codec: {

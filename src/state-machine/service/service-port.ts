@@ -20,6 +20,7 @@ import { authorizedTopics } from './input/authorized-topics.ts'
 import type { SourceTopics } from './input/source-topics.ts'
 import { NO_LINKS, type ServiceLinks } from './linked-resource.ts'
 import type { MemoryBudget } from './memory-budget.ts'
+import { type Batching, RequestQueue, type SharedCommand } from './request-queue.ts'
 import {
   fenceProblem,
   isFenceRejection,
@@ -55,6 +56,7 @@ export interface PortDependencies<Command>
   readonly lockTokensOf?: LockTokenLookup
   /** The service's memory budget. Default: unlimited. */
   readonly budget?: MemoryBudget
+  readonly batching?: Batching | undefined
   readonly isolation?: Isolation
   readonly valueBytesMax?: () => number
   readonly portalUrl?: (() => string | null) | undefined
@@ -92,6 +94,7 @@ export class ServicePort<Command, Reply, Query = never> {
   #partitions: ServicePartitions<Command, unknown, Reply, Query> | null = null
   #dependencies: Partial<PortDependencies<Command>> = {}
   #sourceTopics: SourceTopics | null = null
+  readonly #queues: RequestQueue[] = []
 
   /** Connects the port to the broker, and to the state machines that handle its requests from now on. */
   attach(
@@ -138,6 +141,23 @@ export class ServicePort<Command, Reply, Query = never> {
    */
   query(key: Route, query: Query, request: CommandOrigin | null = null): Promise<Reply | Rejected> {
     return this.#send(key, { kind: 'query', query, ...(request && { principal: request.principal.name }) })
+  }
+
+  /** Returns the queue in which requests wait to share commands. The service must have started, and have `batching`. */
+  queueOf(partition: number): RequestQueue {
+    this.#queues[partition] ??= new RequestQueue(this.environment!, this.#dependencies.batching!)
+    return this.#queues[partition]
+  }
+
+  /** Adds a request to a partition's queue (see `RequestQueue.share`), or sends it alone before the service starts. */
+  share<Request, Result>(
+    partition: number,
+    command: SharedCommand<Request, Result>,
+    request: Request,
+    size = 1,
+  ): Promise<Result> {
+    if (this.environment === null) return command.send([request]).then(([result]) => result!)
+    return this.queueOf(partition).share(command, request, size)
   }
 
   /** Applies rows of an application's outbox table in a partition, or closes their batch. */

@@ -3,6 +3,7 @@ import { ManualEnvironment, type Timer } from '../../../src/base/environment.ts'
 import { RELEASE_LEVEL_MAX } from '../../../src/base/format-version.ts'
 import { silentLogger } from '../../../src/base/logger.ts'
 import { Scripting } from '../../../src/extensions/keyspace/lua/scripting.ts'
+import { keyspaceManifest } from '../../../src/extensions/keyspace/manifest.ts'
 import { KeyspaceRouter } from '../../../src/extensions/keyspace/router/keyspace-router.ts'
 import type {
   KeyspaceCommand,
@@ -61,6 +62,7 @@ export class FakeKeyspaceCluster {
     return fakeServicePort<KeyspaceCommand, KeyspaceReply, KeyspaceQuery>(
       {
         environment: this.environment,
+        batching: keyspaceManifest.batching,
         featureLevel: () => this.featureLevel,
         valueBytesMax: () => this.valueBytesMax,
       },

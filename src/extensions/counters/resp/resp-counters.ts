@@ -1,23 +1,38 @@
+import { groupBy } from '../../../base/collections.ts'
 import type { Int64 } from '../../../base/int64.ts'
 import type { RespCall } from '../../../endpoint/resp-command.ts'
 import { type ErrorReply, isErrorReply, type Reply, respError } from '../../../endpoint/resp-reply.ts'
 import type { Principal } from '../../../model/security/access-control.ts'
-import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
+import { isRejected } from '../../../state-machine/pending-requests.ts'
 import { respRejections } from '../../../state-machine/service/requests/rejection-messages.ts'
-import type { CounterChange, CounterChangeError, CounterChangeResult } from '../state/counter-change-batch.ts'
-import type { CounterPort } from '../state/counter-command.ts'
+import {
+  type CounterChange,
+  type CounterChangeError,
+  type CounterChangeResult,
+  changeWeight,
+} from '../state/counter-change-batch.ts'
+import type { CounterPort, ReplyWith } from '../state/counter-command.ts'
+import { packChange, unpackResult } from '../state/packed-changes.ts'
 import { CounterKeyParser, type ParsedCounterKey } from './counter-key-parser.ts'
-import { GroupCommitter } from './group-committer.ts'
 
 /** The Redis error for an argument that is not an integer. */
 export const NOT_AN_INTEGER_ERROR = respError('ERR value is not an integer or out of range')
 
 const OVERFLOW_ERROR = respError('ERR increment or decrement would overflow')
 
+const NOT_FOUND: CounterChangeError = { error: 'not-found' }
+
 const REJECTIONS = respRejections('counters', 'the counter service is overloaded', 'counted')
 
 /** Converts a counter's value, and its serialized sketch if requested, to a Redis reply. */
 type ReplyFormatter<Result> = (value: Int64, encoded?: Buffer) => Result
+
+/** A counter operation that waits in its partition's queue. */
+interface CounterRequest {
+  readonly namespace: string
+  readonly change: CounterChange
+  readonly formatReply: ReplyFormatter<unknown>
+}
 
 /**
  * Runs counter operations for Redis commands: parses the keys, submits the operations and formats the RESP
@@ -25,8 +40,6 @@ type ReplyFormatter<Result> = (value: Int64, encoded?: Buffer) => Result
  */
 export class RespCounters {
   readonly #port: CounterPort
-  /** The batchers that group-commit Redis counter operations: one per partition, created on first use. */
-  readonly #committers = new Map<number, GroupCommitter>()
   readonly #keys = new CounterKeyParser((key) => this.#port.partitionOf(key))
 
   constructor(port: CounterPort) {
@@ -94,18 +107,40 @@ export class RespCounters {
     change: CounterChange,
     formatReply: ReplyFormatter<Result>,
   ): Promise<Result | ErrorReply | null> {
-    return new Promise((resolve, reject) => {
-      const respond = (result: CounterChangeResult | Rejected): void => {
-        if ('value' in result) resolve(formatReply(result.value, result.encoded))
-        else resolve(isRejected(result) ? REJECTIONS[result.rejected] : errorReply(result))
-      }
-      const { environment } = this.#port
-      if (environment === null) return respond({ rejected: 'loading' })
-      if (!this.#committers.has(partition))
-        this.#committers.set(partition, new GroupCommitter(this.#port, environment, partition))
-      this.#committers.get(partition)!.enqueue({ namespace, change, principal, respond, fail: reject })
-    })
+    const user = principal.name
+    const send = (requests: readonly CounterRequest[]) => this.#send(partition, principal, requests)
+    const request = { namespace, change, formatReply }
+    const reply = this.#port.share(partition, { name: user, user, send }, request, changeWeight(change))
+    return reply as Promise<Result | ErrorReply | null>
   }
+
+  /** Submits one user's operations as one command per namespace, and returns their formatted replies. */
+  async #send(
+    partition: number,
+    principal: Principal,
+    requests: readonly CounterRequest[],
+  ): Promise<unknown[]> {
+    const replies = new Array<unknown>(requests.length)
+    const byNamespace = groupBy(requests.keys(), (index) => requests[index]!.namespace)
+    const submitted = Array.from(byNamespace, async ([namespace, indexes]) => {
+      const isUnused =
+        indexes.every((index) => requests[index]!.change.kind === 'get') && (await this.#port.isUnused())
+      const changes = indexes.map((index) => packChange(requests[index]!.change))
+      const reply = isUnused
+        ? { changed: changes.map(() => NOT_FOUND) }
+        : await this.#port.submit(partition, { kind: 'change', namespace, changes }, { principal })
+      for (const [position, index] of indexes.entries())
+        replies[index] = isRejected(reply)
+          ? REJECTIONS[reply.rejected]
+          : formatResult(unpackResult((reply as ReplyWith<'changed'>).changed[position]!), requests[index]!)
+    })
+    await Promise.all(submitted)
+    return replies
+  }
+}
+
+function formatResult(result: CounterChangeResult, { formatReply }: CounterRequest): unknown {
+  return 'value' in result ? formatReply(result.value, result.encoded) : errorReply(result)
 }
 
 function errorReply(result: CounterChangeError): ErrorReply | null {

@@ -37,7 +37,7 @@ function setUp(cluster = new FakeKeyspaceCluster()) {
 describe('waiting', () => {
   it('serves the waiters of all brokers in order, before the next command and after a failover', async () => {
     const { cluster, client, block } = setUp()
-    const remote = new KeyspaceRouter(cluster.port)
+    const remote = new KeyspaceRouter(cluster.createPort())
     const waiters = [
       await block('blpop other q 0'),
       await block('brpop q 0', cluster.connect(undefined, remote)),

@@ -54,7 +54,7 @@ describe('failover', () => {
   ])('%s', async (_name, isPushedFirst, expected) => {
     const { cluster, client } = setUp()
     const push = () =>
-      cluster.connect(ANONYMOUS, new KeyspaceRouter(cluster.port)).send('RPUSH q', 'x'.repeat(50_000))
+      cluster.connect(ANONYMOUS, new KeyspaceRouter(cluster.createPort())).send('RPUSH q', 'x'.repeat(50_000))
     await cluster.until(client.send('SET a 1'))
     if (isPushedFirst) await push()
     cluster.faults.push(async (command) => {

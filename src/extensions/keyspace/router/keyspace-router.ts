@@ -1,8 +1,14 @@
-import { GroupCommitTrigger } from '../../../base/group-commit-trigger.ts'
 import { sleep, withTimeout } from '../../../base/timing.ts'
+import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { ANONYMOUS } from '../../../model/security/access-control.ts'
 import { ALLOW_ALL_CHECK } from '../../../model/security/permissions.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
+import {
+  type BatchOutcome,
+  type BatchSender,
+  Lane,
+  type Turn,
+} from '../../../state-machine/service/request-queue.ts'
 import { rejectionMessages } from '../../../state-machine/service/requests/rejection-messages.ts'
 import { BlockedClients } from '../blocking/blocked-clients.ts'
 import {
@@ -12,13 +18,13 @@ import {
   type KeyspaceReply,
   MACHINE_KEY,
   type Pipeline,
+  type Request,
 } from '../state/keyspace-command.ts'
 import { packStrings, unpackStrings } from '../state/long-strings.ts'
 import { packBatch } from '../state/packed-batch.ts'
 import { readEmptyKeyspace } from '../state/read-empty-keyspace.ts'
 import { LARGE_VALUE_LEVEL } from '../store/limits.ts'
-import { BATCH_REQUESTS_MAX, type Identity, Lane, RequestScheduler } from './request-scheduler.ts'
-import { RouterConnection } from './router-connection.ts'
+import { type Identity, RouterConnection } from './router-connection.ts'
 import { ScriptSources } from './script-sources.ts'
 
 /** How long a batch is retried. This covers an election and the replay of a large keyspace. */
@@ -39,11 +45,10 @@ const ANONYMOUS_REQUEST = {
 
 /** Sends requests that need no permission. */
 const BROKER_IDENTITY: Identity = {
+  user: '',
   caller: { name: '', clientHost: '', scope: [] },
   database: 0,
   isResp3: false,
-  isRevoked: undefined,
-  bytes: 0,
 }
 
 /** Why a batch has no replies. `isOutage` is true if the next batch would probably fail too. */
@@ -54,14 +59,17 @@ interface Failure {
 }
 
 /**
- * Sends the requests of this broker's Redis clients to the keyspace's leader, one batch at a time. A batch is
+ * Sends the batches of this broker's Redis clients from the partition's queue to the keyspace's leader. A batch is
  * retried across a failover, and the leader deduplicates it.
  */
-export class KeyspaceRouter {
+export class KeyspaceRouter implements BatchSender<Request, ByteString, Identity> {
+  readonly discarded = {
+    closed: notRunError('the connection is closed'),
+    revoked: '-NOAUTH the credentials expired or were revoked: the command was not run\r\n',
+  }
   readonly #port: KeyspacePort
   readonly #scripts = new ScriptSources()
   /** Created for the first connection, because the port has no environment before the service starts. */
-  #queue: RequestScheduler | null = null
   #blocked: BlockedClients | null = null
   #sender = ''
   #sequence = 0
@@ -82,56 +90,44 @@ export class KeyspaceRouter {
   }
 
   connect(): RouterConnection {
-    this.#queue ??= this.#start()
+    const queue = this.#port.queueOf(0)
+    if (this.#blocked === null) {
+      this.#sender = this.#port.environment!.randomBytes(9).toString('base64url')
+      this.#blocked = new BlockedClients(this.#port, this.#sender, (request, respond) =>
+        queue.add(new Lane(this), BROKER_IDENTITY, request, 0, respond),
+      )
+    }
     return new RouterConnection(
-      this.#queue,
+      queue,
+      this,
       this.#scripts,
-      this.#blocked!,
+      this.#blocked,
       () => `${this.#sender} ${this.#watchCount++}`,
     )
   }
 
-  #start(): RequestScheduler {
-    const environment = this.#port.environment!
-    this.#sender = environment.randomBytes(9).toString('base64url')
-    const queue: RequestScheduler = new RequestScheduler(environment, () => trigger.schedule())
-    const trigger = new GroupCommitTrigger(environment, {
-      countMax: BATCH_REQUESTS_MAX,
-      count: () => queue.count(),
-      commit: () => this.#commit(queue),
-    })
-    this.#blocked = new BlockedClients(this.#port, this.#sender, (request, respond) =>
-      queue.add(new Lane(), { identity: BROKER_IDENTITY, request, bytes: 0, respond }),
-    )
-    return queue
-  }
-
-  async #commit(queue: RequestScheduler): Promise<number> {
-    if (this.#scriptLoads.length > 0) await this.#loadScripts(queue)
-    const turns = queue.select()
-    if (turns.length === 0) return 0
-    const pipelines = turns.map(({ pipeline }) => pipeline)
+  async send(turns: readonly Turn<Request, Identity>[]): Promise<BatchOutcome<ByteString>> {
+    const failure = this.#scriptLoads.length > 0 ? await this.#loadScripts() : null
+    if (failure !== null) return { replies: [], outage: notRunError(failure.reason) }
+    const pipelines = turns.map(pipelineOf)
     const result = (this.#mayBeUnused && (await this.#readUnused(pipelines))) || (await this.#send(pipelines))
-    if (result.kind === 'batch') return queue.complete(turns, result.replies, result.work, result.deferrals)
+    if (result.kind === 'batch') return result
     // Clients retry LOADING and TRYAGAIN by themselves, which could run the command twice.
     const error = `-ERR ${result.reason}: the command may or may not have been applied\r\n`
-    queue.complete(
-      turns,
-      pipelines.map(({ requests }) => requests.map(() => error)),
-    )
-    if (result.isOutage) queue.reject(notRunError(result.reason))
-    return 0
+    const replies = turns.map(({ requests }) => requests.map(() => error))
+    return result.isOutage ? { replies, outage: notRunError(result.reason) } : { replies }
   }
 
-  async #loadScripts(queue: RequestScheduler): Promise<void> {
+  async #loadScripts(): Promise<Failure | null> {
     while (this.#scriptLoads.length > 0) {
       const loads = this.#scriptLoads
       const result = await this.#send(loads)
-      if (result.kind === 'failure') return queue.reject(notRunError(result.reason))
+      if (result.kind === 'failure') return result
       // Another failover replaces the list.
       if (loads === this.#scriptLoads)
         this.#scriptLoads = loads.filter((_, index) => !result.replies[index]?.length)
     }
+    return null
   }
 
   /** Serves reads without creating the keyspace's topic, if it does not exist and no ACLs must be checked. */
@@ -195,6 +191,11 @@ export class KeyspaceRouter {
       return result
     }
   }
+}
+
+function pipelineOf({ origin, requests, isDeferred }: Turn<Request, Identity>): Pipeline {
+  const pipeline = { caller: origin.caller, database: origin.database, isResp3: origin.isResp3, requests }
+  return isDeferred ? { ...pipeline, isDeferred } : pipeline
 }
 
 function notRunError(reason: string): string {

@@ -1,28 +1,45 @@
 import { sumBy } from '../../../base/collections.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import type { Principal } from '../../../model/security/access-control.ts'
+import type { Owner } from '../../../model/security/owner.ts'
+import {
+  type BatchSender,
+  Lane,
+  type RequestOrigin,
+  type RequestQueue,
+} from '../../../state-machine/service/request-queue.ts'
 import type { BlockedClients } from '../blocking/blocked-clients.ts'
 import { callerOf } from '../state/caller.ts'
 import type { Args, Request, WatchToken } from '../state/keyspace-command.ts'
-import { type Identity, Lane, type RequestScheduler, type Respond } from './request-scheduler.ts'
 import type { ScriptSources } from './script-sources.ts'
 
 /** Approximates the memory and the forwarding cost of an argument or a scope rule, besides its characters. */
 const ITEM_BYTES = 24
 
+/** Receives a RESP-encoded reply. Must not throw. */
+export type Respond = (encoded: ByteString) => void
+
+/** The user, database and protocol of a request. `size` estimates the bytes of `caller`. */
+export interface Identity extends RequestOrigin {
+  readonly caller: Owner
+  readonly database: number
+  readonly isResp3: boolean
+}
+
 /** One client connection's access to the keyspace. Requests run, and get their replies, in order. */
 export class RouterConnection {
-  readonly #queue: RequestScheduler
+  readonly #queue: RequestQueue
   readonly #scripts: ScriptSources
   readonly #blocked: BlockedClients
   readonly #uniqueId: () => string
-  readonly #lane = new Lane()
+  readonly #lane: Lane<Request, ByteString, Identity>
   #principal: Principal | null = null
   #identity: Identity | null = null
   #watch: WatchToken | null = null
 
   constructor(
-    queue: RequestScheduler,
+    queue: RequestQueue,
+    sender: BatchSender<Request, ByteString, Identity>,
     scripts: ScriptSources,
     blocked: BlockedClients,
     uniqueId: () => string,
@@ -30,6 +47,7 @@ export class RouterConnection {
     this.#blocked = blocked
     this.#scripts = scripts
     this.#queue = queue
+    this.#lane = new Lane(sender)
     this.#uniqueId = uniqueId
   }
 
@@ -39,9 +57,9 @@ export class RouterConnection {
     if (principal === this.#principal && isResp3 === previous.isResp3 && database === previous.database)
       return
     const caller = callerOf(principal, clientHost)
-    const bytes = sumBy(caller.scope ?? [], ({ name }) => name.length + ITEM_BYTES)
+    const size = sumBy(caller.scope ?? [], ({ name }) => name.length + ITEM_BYTES)
     this.#principal = principal
-    this.#identity = { caller, database, isResp3, bytes, isRevoked: principal.isRevoked }
+    this.#identity = { user: caller.name, caller, database, isResp3, size, isRevoked: principal.isRevoked }
   }
 
   command(args: Args, respond: Respond): void {
@@ -55,19 +73,18 @@ export class RouterConnection {
   /** Runs a command that may wait. Send no other request before its reply. See `BlockedClients.start`. */
   block(args: Args, respond: Respond): (isGone: boolean) => void {
     const identity = this.#identity!
-    const submitTo = (lane: Lane, as: Identity, request: Request, done: Respond) =>
-      this.#queue.add(lane, {
-        identity: as,
-        request,
-        bytes: bytesOf(Array.isArray(request) ? request : args),
-        respond: done,
-      })
+    const submitTo = (
+      lane: Lane<Request, ByteString, Identity>,
+      as: Identity,
+      request: Request,
+      done: Respond,
+    ) => this.#queue.add(lane, as, request, bytesOf(Array.isArray(request) ? request : args), done)
     return this.#blocked.start(
       args,
       {
         submit: (request, done) => submitTo(this.#lane, identity, request, done),
         cleanUp: (request, done) =>
-          submitTo(new Lane(), { ...identity, isRevoked: undefined }, request, done),
+          submitTo(new Lane(this.#lane.sender), { ...identity, isRevoked: undefined }, request, done),
       },
       respond,
     )
@@ -118,7 +135,7 @@ export class RouterConnection {
   }
 
   #add(request: Request, bytes: number, respond: Respond): void {
-    this.#queue.add(this.#lane, { identity: this.#identity!, request, bytes, respond })
+    this.#queue.add(this.#lane, this.#identity!, request, bytes, respond)
   }
 }
 

@@ -1,6 +1,7 @@
 import type { ByteString, Reply } from '../../../endpoint/resp-reply.ts'
 import type { Owner } from '../../../model/security/owner.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
+import type { Deferral } from '../../../state-machine/service/request-queue.ts'
 import type { Session } from '../../../state-machine/service/service-machine.ts'
 import type { ServicePort } from '../../../state-machine/service/service-port.ts'
 import type { CancelRequest, LeaseCommand, LeaseState, WaitRequest } from '../blocking/messages.ts'
@@ -60,12 +61,6 @@ export interface PackedBatch extends Omit<Batch, 'kind' | 'pipelines'> {
     requests: readonly Request[],
     isDeferred: boolean,
   ])[]
-}
-
-/** The sender must submit the rest of the pipeline at `position` again after `waitMs`. */
-export interface Deferral {
-  readonly position: number
-  readonly waitMs: number
 }
 
 /** The outcome of a batch. A request without a reply did not run, and the sender submits it again. */

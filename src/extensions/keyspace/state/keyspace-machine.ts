@@ -7,6 +7,7 @@ import {
 import { VALUE_BYTES_CEILING } from '../../../model/broker/large-values.ts'
 import { DEFAULT_CHECKPOINT_SIZES } from '../../../state-machine/rolling-checkpoint.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
+import type { Deferral } from '../../../state-machine/service/request-queue.ts'
 import {
   replyWith,
   type ServiceContext,
@@ -35,7 +36,6 @@ import {
   type BatchResult,
   type Call,
   commandsOf,
-  type Deferral,
   type KeyspaceCommand,
   type KeyspaceQuery,
   type KeyspaceReply,

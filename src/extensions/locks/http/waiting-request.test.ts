@@ -20,6 +20,7 @@ function locksOf(
     valueBytesMax: 0,
     partitionOf: () => 0,
     peerOf: () => undefined,
+    share: () => new Promise(() => {}),
     environment,
     submit,
     isUnused: async () => false,

@@ -19,7 +19,7 @@ import {
   string,
 } from '../../../endpoint/json-schemas.ts'
 import { trimPage } from '../../../state-machine/service/requests/acl-filtered-pagination.ts'
-import { submitToPartition } from '../local/check-sender.ts'
+import { submitToPartition } from '../local/send-checks.ts'
 import { partitionOfLimitKey } from '../rules/key-partitioning.ts'
 import type { LimitOverride } from '../rules/limit-override.ts'
 import { LIMIT_KEY_LENGTH_MAX } from '../rules/limit-rule.ts'

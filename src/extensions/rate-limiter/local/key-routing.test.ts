@@ -8,6 +8,7 @@ import { ManualEnvironment } from '../../../base/environment.ts'
 import { partitionOfKey, partitionOfRoute } from '../../../state-machine/partition-of-key.ts'
 import { type CheckBody, type LimitCheck, parseLimitCheck } from '../checks/limit-check.ts'
 import { copyChange } from '../http/domain-requests.ts'
+import { rateLimiterManifest } from '../manifest.ts'
 import type { LimitRule } from '../rules/limit-rule.ts'
 import type { LimiterCommand, LimiterReply } from '../state/limiter-machine.ts'
 import { copyDefinitions, startDefinitionCopier } from '../worker/definition-copier.ts'
@@ -29,7 +30,7 @@ async function createCluster() {
   /** The partition of each batch of checks. */
   const visited: number[] = []
   const port = fakeServicePort<LimiterCommand, LimiterReply>(
-    { environment, plannedPartitionCount: () => 4 },
+    { environment, batching: rateLimiterManifest.batching, plannedPartitionCount: () => 4 },
     {
       async submit(route, command) {
         const partition = partitionOfRoute(route, 4)

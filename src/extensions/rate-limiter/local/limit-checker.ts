@@ -9,14 +9,14 @@ import { limiterUnavailableMessage } from '../http/problems.ts'
 import { partitionOfLimitKey } from '../rules/key-partitioning.ts'
 import type { LimiterCommand, LimiterReply } from '../state/limiter-machine.ts'
 import { CachedDomain, type DomainOptions } from './cached-domain.ts'
+import { LinkedDomain } from './linked-domain.ts'
 import {
   type CheckBatchResult,
   type CheckOrigin,
-  CheckSender,
   needsLeader,
   type PartitionResult,
-} from './check-sender.ts'
-import { LinkedDomain } from './linked-domain.ts'
+  sendChecks,
+} from './send-checks.ts'
 
 /** A batch of checks whose results are being collected. */
 interface OpenBatch {
@@ -54,16 +54,14 @@ const DOMAINS_MAX = 4_000
  * link names another cluster as the domain's home, that cluster takes the place of the leader.
  */
 export class LimitChecker {
-  readonly #port: ServicePort<LimiterCommand, LimiterReply>
-  readonly #sender: CheckSender
+  readonly port: ServicePort<LimiterCommand, LimiterReply>
   readonly #domains = new Map<string, CachedDomain>()
   readonly #linked = new WeakMap<LinkedResource, LinkedDomain>()
   readonly #usageMemory: MemoryPool
   readonly #reportMemory: MemoryPool
 
   constructor(port: ServicePort<LimiterCommand, LimiterReply>) {
-    this.#port = port
-    this.#sender = new CheckSender(port)
+    this.port = port
     // A full cache rejects nothing: the check goes to the leader. Each domain counts as a user.
     const limits = { ...fixedLimits(0, () => DOMAIN_PERCENT), capacityBytes: () => port.cacheBytes / 2 }
     this.#usageMemory = new MemoryPool(limits)
@@ -76,7 +74,7 @@ export class LimitChecker {
     checks: readonly LimitCheck[],
     origin: CheckOrigin,
   ): Promise<CheckBatchResult | Rejected> {
-    const home = this.#port.links.delegated.get(domain)
+    const home = this.port.links.delegated.get(domain)
     if (home !== undefined) return this.linkedDomain(home).check(checks, origin)
     const cached = this.#getOrCreateDomain(domain)
     cached?.markActive()
@@ -89,8 +87,8 @@ export class LimitChecker {
         origin?.idempotency === undefined ? null : new Map(),
       )
     // The most common request needs no splitting by partition.
-    const partition = origin?.partition ?? this.#port.partitionOf(domain)
-    const reply = await this.#sender.send(domain, partition, checks, origin)
+    const partition = origin?.partition ?? this.port.partitionOf(domain)
+    const reply = await sendChecks(this.port, domain, partition, checks, origin)
     if (
       !isRejected(reply) &&
       reply.isByKey !== true &&
@@ -107,7 +105,7 @@ export class LimitChecker {
     origin: CheckOrigin,
     replies: OpenBatch['replies'],
   ): Promise<CheckBatchResult | Rejected> {
-    const isLocal = cached?.hasLocalLimits === true && !needsLeader(origin) && !this.#port.isLeaderFor(domain)
+    const isLocal = cached?.hasLocalLimits === true && !needsLeader(origin) && !this.port.isLeaderFor(domain)
     const results = new Array<CheckResult>(checks.length)
     const batch: OpenBatch = {
       domain,
@@ -132,7 +130,7 @@ export class LimitChecker {
       work += cached?.takeWork() ?? 0
       if (work < CHECK_WORK_PER_ITERATION_MAX) continue
       work = 0
-      await new Promise<void>((resolve) => this.#port.environment!.defer(resolve))
+      await new Promise<void>((resolve) => this.port.environment!.defer(resolve))
     }
     for (let attempt = 0; attempt < ATTEMPTS_MAX && destinations.size > 0; attempt++) {
       const next: Destinations = new Map()
@@ -148,7 +146,7 @@ export class LimitChecker {
 
   /** Whether this broker is cut off from its cluster, whose rate limiter may be working. */
   get isIsolated(): boolean {
-    return this.#port.isIsolated
+    return this.port.isIsolated
   }
 
   /** Returns whether a domain is partitioned by key, as of this broker's latest check in it. */
@@ -162,8 +160,8 @@ export class LimitChecker {
   }
 
   #partitionOf(domain: string, cached: CachedDomain | null, { target }: LimitCheck): number {
-    if (cached?.isByKey !== true) return this.#port.partitionOf(domain)
-    return partitionOfLimitKey(domain, cached.keyOf(target), this.#port.partitionCount)
+    if (cached?.isByKey !== true) return this.port.partitionOf(domain)
+    return partitionOfLimitKey(domain, cached.keyOf(target), this.port.partitionCount)
   }
 
   /** Sends some checks of a batch to a partition. Adds those that belong to another partition to `next`. */
@@ -177,7 +175,13 @@ export class LimitChecker {
     const isWhole = replies !== null || indexes.length === checks.length
     const wasByKey = cached?.isByKey
     const send = () =>
-      this.#sender.send(domain, partition, isWhole ? checks : indexes.map((index) => checks[index]!), origin)
+      sendChecks(
+        this.port,
+        domain,
+        partition,
+        isWhole ? checks : indexes.map((index) => checks[index]!),
+        origin,
+      )
     const reply = await (replies === null ? send() : getOrCreate(replies, partition, send))
     if (isRejected(reply)) {
       this.#fail(batch, indexes, reply)
@@ -190,7 +194,7 @@ export class LimitChecker {
       return
     }
     // A partition that has no copies cannot tell how the domain is partitioned.
-    if (cached !== null && (reply.isByKey || partition === this.#port.partitionOf(domain)))
+    if (cached !== null && (reply.isByKey || partition === this.port.partitionOf(domain)))
       cached.isByKey = reply.isByKey === true
     for (let position = 0; position < indexes.length; position++) {
       const index = indexes[position]!
@@ -220,7 +224,7 @@ export class LimitChecker {
 
   /** Returns whether any limit of the check has `on_error: deny`, according to this broker's cached rules. */
   deniesOnError(domain: string, { target }: LimitCheck): boolean {
-    const home = this.#port.links.delegated.get(domain)
+    const home = this.port.links.delegated.get(domain)
     return (home ? this.linkedDomain(home).cached : this.#domains.get(domain))?.deniesOnError(target) ?? false
   }
 
@@ -232,9 +236,9 @@ export class LimitChecker {
   }
 
   #optionsFor(name: string): DomainOptions {
-    const environment = this.#port.environment!
+    const environment = this.port.environment!
     return {
-      port: this.#port,
+      port: this.port,
       environment,
       sessionId: environment.randomBytes(16).toString('hex'),
       account: this.#usageMemory.of(name),
@@ -245,7 +249,7 @@ export class LimitChecker {
   #getOrCreateDomain(name: string): CachedDomain | null {
     const cached = this.#domains.get(name)
     if (cached !== undefined) return cached
-    if (this.#port.environment === null) return null
+    if (this.port.environment === null) return null
     if (this.#domains.size >= DOMAINS_MAX) {
       // Clients can fill the cache by naming empty domains, so evict the idle entries.
       for (const [cachedName, domain] of this.#domains) {

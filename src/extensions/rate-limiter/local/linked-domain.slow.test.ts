@@ -12,9 +12,9 @@ import { emptyCheckStats } from '../checks/check-stats.ts'
 import { type LimitCheck, parseLimitCheck, simpleCheck } from '../checks/limit-check.ts'
 import { homeRoutes } from '../http/home-routes.ts'
 import { type LimitRule, parseLimitRule } from '../rules/limit-rule.ts'
-import type { CheckBatchResult } from './check-sender.ts'
 import { LimitChecker } from './limit-checker.ts'
 import { splitReports } from './linked-domain.ts'
+import type { CheckBatchResult } from './send-checks.ts'
 
 const ROUND_TRIP_MS = 100
 const STEP_MS = 5

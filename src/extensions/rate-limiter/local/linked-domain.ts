@@ -23,7 +23,7 @@ import type {
   UsageSyncResponse,
 } from '../state/usage-sync.ts'
 import { CachedDomain, type DomainOptions } from './cached-domain.ts'
-import { type CheckBatchResult, type CheckOrigin, needsLeader } from './check-sender.ts'
+import { type CheckBatchResult, type CheckOrigin, needsLeader } from './send-checks.ts'
 
 const TIMEOUT_MS = 2_000
 /** The size at which a request is full, which is well below the default of `http.request.max.bytes`. */

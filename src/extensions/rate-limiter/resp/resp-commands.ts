@@ -10,13 +10,11 @@ import { type LimitCheck, simpleCheck } from '../checks/limit-check.ts'
 import { limiterUnavailableMessage } from '../http/problems.ts'
 import { ceilSeconds } from '../http/rate-limit-headers.ts'
 import type { LimitChecker } from '../local/limit-checker.ts'
-import { RequestBatcher } from '../local/request-batcher.ts'
 import { partitionOfLimitKey, THROTTLE_DOMAIN } from '../rules/key-partitioning.ts'
 import { isLimitKey, isLimitName, LIMIT_NAME_REQUIREMENT } from '../rules/limit-rule.ts'
 import type { LimiterCommand, LimiterReply } from '../state/limiter-machine.ts'
 import type { ThrottleCheck } from '../state/throttle-check.ts'
 
-const BATCH_MAX = 1_000
 const INVALID_COST_ERROR = respError(`ERR the rate limit cost must be an integer from 0 to ${AMOUNT_MAX}`)
 
 /**
@@ -24,7 +22,6 @@ const INVALID_COST_ERROR = respError(`ERR the rate limit cost must be an integer
  * format of CL.THROTTLE.
  */
 export function limitCheckCommand(limits: LimitChecker): RespCommand {
-  const batcher = new RequestBatcher<LimitCheck, Reply>(BATCH_MAX)
   // Consecutive calls usually name the same limit.
   let latest: NamedLimit | null = null
   const limitOf = (call: RespCall) => {
@@ -51,27 +48,28 @@ export function limitCheckCommand(limits: LimitChecker): RespCommand {
       const check = simpleCheck(name, key, cost)
       const { principal } = call
       const partition = limits.partitionOf(domain, check)
-      return batcher.submit(group, partition, check, call, async (checks) => {
+      const send = async (checks: readonly LimitCheck[]) => {
         const reply = await limits.check(domain, checks, { principal, partition })
-        return (index) => {
+        return checks.map((each, index) => {
           if (limits.isIsolated && (isRejected(reply) || isFallback(reply.results[index]!)))
             return respError(`TRYAGAIN ${ISOLATED_MESSAGE}`)
-          if (isRejected(reply)) return noLimitReply(limits.allowsOnError(domain, checks[index]!))
+          if (isRejected(reply)) return noLimitReply(limits.allowsOnError(domain, each))
           return toReply(reply.results[index]!)
-        }
-      })
+        })
+      }
+      return limits.port.share(partition, { name: group, user: principal.name, send }, check)
     },
   }
 }
 
 type NamedLimit = ReturnType<typeof parseLimitName>
 
-/** Parses `name` or `domain/name`. The checks of one `group` may share a batch. */
+/** Parses `name` or `domain/name`. The checks of one `group` may share a command. */
 function parseLimitName(text: string, user: string) {
   const parts = text.split('/', 3)
   const [domain, name] = parts.length === 1 ? ['default', text] : [parts[0]!, parts[1]!]
   const isValid = parts.length < 3 && isLimitName(domain) && isLimitName(name)
-  return { text, user, domain, name, isValid, group: `${domain} ${user}` }
+  return { text, user, domain, name, isValid, group: `limit ${domain} ${user}` }
 }
 
 function toReply(result: CheckResult): Reply {
@@ -92,7 +90,6 @@ const INVALID_NUMBERS_ERROR = respError(
 
 /** Returns redis-cell's CL.THROTTLE command, a rate limit check whose arguments define the limit. */
 export function throttleCommand(port: ServicePort<LimiterCommand, LimiterReply>): RespCommand {
-  const batcher = new RequestBatcher<ThrottleCheck, Reply>(BATCH_MAX)
   return {
     name: 'CL.THROTTLE',
     usage: 'key max_burst count period [quantity]',
@@ -104,21 +101,22 @@ export function throttleCommand(port: ServicePort<LimiterCommand, LimiterReply>)
       if ('error' in parsed) return parsed
       const { principal } = call
       const partition = partitionOfLimitKey(THROTTLE_DOMAIN, parsed[0], port.partitionCount)
-      return batcher.submit(principal.name, partition, parsed, call, async (checks) => {
+      const send = async (checks: readonly ThrottleCheck[]) => {
         const reply = await port.submit(
           partition,
           { kind: 'throttle', domain: THROTTLE_DOMAIN, checks },
           { principal },
         )
-        if (isRejected(reply)) return () => limiterUnavailableError(reply)
-        if ('capacityError' in reply) return () => respError(`ERR ${reply.capacityError}`)
-        if (!('throttleResults' in reply)) return () => limiterUnavailableError({ rejected: 'unavailable' })
-        return (index) => {
+        if (isRejected(reply)) return checks.map(() => limiterUnavailableError(reply))
+        if ('capacityError' in reply) return checks.map(() => respError(`ERR ${reply.capacityError}`))
+        if (!('throttleResults' in reply))
+          return checks.map(() => limiterUnavailableError({ rejected: 'unavailable' }))
+        return checks.map(([, , , burst], index) => {
           const [allowed, remaining, retryAfterMs, resetMs] = reply.throttleResults[index]!
-          const [, , , burst] = checks[index]!
           return limitReply(burst, { allowed, remaining, retryAfterMs, resetMs })
-        }
-      })
+        })
+      }
+      return port.share(partition, { name: `throttle ${principal.name}`, user: principal.name, send }, parsed)
     },
   }
 }

@@ -2,37 +2,36 @@ import { expect, it } from 'vitest'
 import { fakeServicePort } from '../../../../test/support/fakes/fake-service-port.ts'
 import { settled } from '../../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
+import type { RespCall } from '../../../endpoint/resp-command.ts'
 import { ANONYMOUS } from '../../../model/security/access-control.ts'
+import { counterManifest } from '../manifest.ts'
 import type { CounterChange } from '../state/counter-change-batch.ts'
 import type { CounterCommand, CounterQuery, CounterReply } from '../state/counter-command.ts'
-import { GroupCommitter } from './group-committer.ts'
+import { RespCounters } from './resp-counters.ts'
+
+const { batching } = counterManifest
+
+function callOn(key: string): RespCall {
+  return { principal: ANONYMOUS, count: 1, text: () => key, latin1: () => key } as unknown as RespCall
+}
 
 it('submits grouped changes as one command and returns a result for each', async () => {
   const environment = new ManualEnvironment()
   const port = fakeServicePort<CounterCommand, CounterReply, CounterQuery>(
-    { environment },
+    { environment, batching },
     {
       isLeaderFor: () => true,
       query: async () => ({ rejected: 'not-leader' }),
       submit: async () => ({ changed: [{ value: 7 }, { error: 'not-found' }] }),
     },
   )
-  const group = new GroupCommitter(port, environment, 0)
+  const counters = new RespCounters(port)
   const responses: unknown[] = []
-  const enqueue = (change: CounterChange) =>
-    group.enqueue({
-      principal: ANONYMOUS,
-      namespace: 'web',
-      change,
-      respond: (response) => void responses.push(response),
-      fail: () => {},
-    })
+  const enqueue = (change: CounterChange) => counters.submit(callOn(`web:${change.name}`), () => change)
   environment.inOneIteration(() => {
-    enqueue({ kind: 'add', name: 'home', by: 1 })
-    enqueue({ kind: 'delete', name: 'about' })
+    responses.push(enqueue({ kind: 'add', name: 'home', by: 1 }), enqueue({ kind: 'delete', name: 'about' }))
   })
-  await settled()
-  expect(responses).toEqual([{ value: 7 }, { error: 'not-found' }])
+  expect(await Promise.all(responses)).toEqual([7, null])
 })
 
 /**
@@ -44,7 +43,7 @@ function createFixture() {
   const batchSizes: number[] = []
   const responses: (() => void)[] = []
   const port = fakeServicePort<CounterCommand, CounterReply, CounterQuery>(
-    { environment },
+    { environment, batching },
     {
       isLeaderFor: () => true,
       query: async () => ({ value: null, offsets: null, window: null }),
@@ -57,18 +56,14 @@ function createFixture() {
       },
     },
   )
-  const group = new GroupCommitter(port, environment, 0)
+  const counters = new RespCounters(port)
   let completedCount = 0
   const enqueue = (count: number): void =>
     environment.inOneIteration(() => {
       for (let left = count; left > 0; left--)
-        group.enqueue({
-          principal: ANONYMOUS,
-          namespace: 'web',
-          change: { kind: 'add', name: 'home', by: 1 },
-          respond: () => void completedCount++,
-          fail: () => {},
-        })
+        void Promise.resolve(
+          counters.submit(callOn('web:home'), (name) => ({ kind: 'add', name, by: 1 })),
+        ).then(() => completedCount++)
     })
   const commit = async (tookMs: number): Promise<void> => {
     environment.advance(tookMs)
