@@ -6,17 +6,20 @@ import signal
 import ssl
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
 from datetime import datetime, timedelta, timezone
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import httpx
 import pytest
-from celery import chord
+from celery import chord, group, signals
 from celery.exceptions import ChordError, TaskRevokedError
 from conftest import CONFIG, eventually, relay_of
+from kombu.exceptions import EncodeError, OperationalError
 
 from millrace import InvalidRequestError, PayloadTooLargeError
 from millrace._session import BlockingSession
+from millrace.celery import _groups
 
 DAY = 86_400
 
@@ -188,6 +191,124 @@ def test_a_task_is_stored_once_if_celery_repeats_its_publish(shop, monkeypatch, 
     monkeypatch.setattr(BlockingSession, "send", lose_first_response)
     shop.send("echo", "repeated", countdown=countdown)
     assert (lost, len(shop.jobs())) == ([200], 3)
+
+
+@pytest.fixture
+def enqueues(shop, monkeypatch):
+    """The number of jobs in each successful request of this process."""
+    send, sizes = BlockingSession.send, []
+
+    async def count(session, url, request, timeout):
+        response = await send(session, url, request, timeout)
+        if request.content and request.target.endswith(("/jobs", "/job-batches")) and response.status == 200:
+            sizes.append(len(json.loads(request.content).get("jobs", [0])))
+        return response
+
+    monkeypatch.setattr(BlockingSession, "send", count)
+    monkeypatch.setattr(_groups, "_HOLD_SECONDS", DAY)
+    return sizes
+
+
+def values(shop, queue="celery"):
+    """Returns the first argument of each task, oldest first."""
+    return [json.loads(job.payload["body"])[0][0] for job in shop.jobs(queue)]
+
+
+def test_a_group_or_chord_is_stored_with_one_request_for_each_queue(shop, enqueues):
+    shop.configure(task_send_sent_event=True)
+    echo = shop.app.tasks["echo"]
+    members = group(echo.s(n).set(queue="feeds" if n % 3 else "celery") for n in range(9)).delay()
+    assert (enqueues, values(shop), values(shop, "feeds")) == ([3, 6], [0, 3, 6], [1, 2, 4, 5, 7, 8])
+    total = chord([echo.s(9), echo.s(10) | echo.s(), echo.s(11)])(echo.s())
+    assert enqueues[2:] == [3]
+    shop.worker()
+    assert (members.get(60), total.get(60)) == ([*range(9)], [9, 10, 11])
+    broker = shop.app.connection().transport.broker
+    eventually(lambda: len(broker.read("celery.events", "earliest")[0]) >= 12)
+
+
+def test_a_large_group_is_split_and_keeps_its_order(shop, enqueues, monkeypatch):
+    monkeypatch.setattr(_groups, "BATCH_ITEMS_MAX", 3)
+    echo = shop.app.tasks["echo"]
+    group(echo.s("x" * 2**21 if n == 4 else n) for n in range(7)).delay()
+    assert enqueues == [3, 1, 1, 2]
+    jobs = [shop.client.jobs.get(job.queue, job.id) for job in shop.jobs()]
+    assert [job.payload["headers"]["group_index"] for job in jobs] == [*range(7)]
+
+
+def test_other_tasks_that_a_group_publishes_are_stored_at_once_and_in_order(shop, enqueues):
+    echo = shop.app.tasks["echo"]
+    stored = []
+
+    def publish(body, **_):
+        if body[0] == (2,):
+            shop.send("echo", "other")
+            stored.extend(values(shop))
+
+    signals.before_task_publish.connect(publish)
+    try:
+        group(echo.s(0), echo.s(1), echo.s(2), chord([echo.s(3), echo.s(4)], echo.s()), echo.s(5)).delay()
+    finally:
+        signals.before_task_publish.disconnect(publish)
+    assert (stored, values(shop)) == ([0, 1, "other"], [0, 1, "other", 2, 3, 4, 5])
+
+
+def test_a_member_is_stored_before_its_signal(shop, enqueues):
+    stored = []
+
+    def count(**_):
+        stored.append(len(shop.jobs()))
+
+    signals.after_task_publish.connect(count)
+    try:
+        group(shop.app.tasks["echo"].s(n) for n in range(3)).delay()
+    finally:
+        signals.after_task_publish.disconnect(count)
+    assert stored == [1, 2, 3]
+
+
+def test_the_members_of_a_slow_generator_do_not_wait_for_its_end(shop, enqueues, monkeypatch):
+    monkeypatch.setattr(_groups, "_HOLD_SECONDS", -1)
+    group(shop.app.tasks["echo"].s(n) for n in range(3)).delay()
+    assert enqueues == [1, 1, 1]
+
+
+def test_a_group_raises_the_errors_of_a_publish(shop, enqueues):
+    echo = shop.app.tasks["echo"]
+    with pytest.raises(EncodeError):
+        group(echo.s(0), echo.s(1), echo.s(object()), echo.s(3)).delay()
+    with pytest.raises(PayloadTooLargeError):
+        group(echo.s(2), echo.s("x" * 2**24), echo.s(3)).delay()
+    with pytest.raises(InvalidRequestError, match="the maximum is 366"):
+        group(echo.s(3), echo.s(4).set(countdown=400 * DAY)).delay()
+    shop.send("echo", 5)
+    assert values(shop) == [0, 1, 2, 5]
+
+
+@pytest.mark.parametrize("retry", [True, False])
+def test_a_group_is_stored_once_if_its_response_is_lost(shop, enqueues, monkeypatch, retry):
+    shop.configure({"retry_timeout": 0, "routing": False}, broker_url=CONFIG["url"].split(",")[0])
+    shop.send("echo", 0)
+    send, lost = BlockingSession.send, []
+
+    async def lose_first_response(session, url, request, timeout):
+        response = await send(session, url, request, timeout)
+        if request.method == "POST" and not lost:
+            lost.append(response.status)
+            raise httpx.ReadError("the response was lost")
+        return response
+
+    monkeypatch.setattr(BlockingSession, "send", lose_first_response)
+    with nullcontext() if retry else pytest.raises(OperationalError):
+        group(shop.app.tasks["echo"].s(n) for n in (1, 2)).apply_async(retry=retry)
+    assert (enqueues, values(shop)) == ([1, 2, 2] if retry else [1, 2], [0, 1, 2])
+
+
+def test_revoke_finds_the_members_of_a_group_that_share_a_task_id(shop, enqueues):
+    twin = shop.app.tasks["echo"].s().set(countdown=DAY, task_id=f"twin of {shop.prefix}")
+    group(twin.clone() for _ in range(5)).delay()
+    shop.app.control.revoke(f"twin of {shop.prefix}")
+    assert shop.states() == ["cancelled"] * 3 + ["delayed"] * 2
 
 
 def test_the_statistics_of_a_worker_omit_its_credentials(shop):

@@ -9,7 +9,6 @@ import uuid
 from collections import defaultdict, deque
 from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import replace
 from itertools import chain
 from typing import Any
 
@@ -62,13 +61,14 @@ class Broker:
             lambda: (deque(maxlen=_PENDING_EVENTS_MAX), threading.Lock())
         )
 
-    def call(self, method: str, target: str, body: object = None, policy: Policy = Policy()) -> JsonObject:  # noqa: B008
+    def call(self, method: str, target: str, body: object = None, **policy: Any) -> JsonObject:
         """A task waits out an outage of its own broker, so that it loses no retry or step of its chain."""
         task = _state.get_current_worker_task()
-        is_own = task and not task.request.is_eager and self.serves(task.app)
-        timeout = math.inf if is_own else policy.retry_timeout
-        policy = replace(policy, retry_timeout=timeout, retries_proxy_errors=True)
-        return block_on(self._transport.call(method, target, body, policy))
+        if task and not task.request.is_eager and self.serves(task.app):
+            policy["retry_timeout"] = math.inf
+        return block_on(
+            self._transport.call(method, target, body, Policy(retries_proxy_errors=True, **policy))
+        )
 
     def serves(self, app: Any) -> bool:
         """Returns whether a Celery application publishes to this cluster."""
@@ -81,30 +81,33 @@ class Broker:
         digest = "" if valid == name else hashlib.sha256(name.encode(errors="surrogatepass")).hexdigest()[:8]
         return f"{valid[:191]}.{digest}".lstrip(".") if digest else name
 
-    def enqueue(self, queue: str, job: JsonObject, requests: Requests | str) -> None:
-        """A job with an ETA gets a free one of its task's `_lookup_keys`, if there is one.
+    def enqueue(self, queue: str, jobs: list[JsonObject], requests: Requests | str) -> None:
+        """Stores jobs in one request. A job with an ETA gets a free one of its task's `_lookup_keys`, if any.
 
-        If `requests` is a string, it identifies the publish for 24 hours, in any process.
+        If `requests` is a string, it identifies the publish of one job for 24 hours, in any process.
         """
-        headers = job["payload"]["headers"]
-        for key in _lookup_keys(headers["id"], headers.get("retries") or 0) if "run_at" in job else ():
-            if not self._add(queue, {**job, "deduplication_id": key}, requests)["duplicate"]:
-                return
-        self._add(queue, job, requests)
+        turn = 0
+        while jobs:
+            results = self._add(queue, [_with_lookup_key(job, turn) for job in jobs], requests, turn)
+            jobs = [job for job, result in zip(jobs, results, strict=True) if result["duplicate"]]
+            turn += 1
 
-    def _add(self, queue: str, job: JsonObject, requests: Requests | str) -> JsonObject:
+    def _add(self, queue: str, jobs: list[JsonObject], requests: Requests | str, turn: int) -> list[Any]:
+        route, body = ("job-batches", {"jobs": jobs}) if len(jobs) > 1 else ("jobs", jobs[0])
+        target = path("/v1/queues/{}/{}", queue, route)
         try:
-            return self._add_once(queue, job, requests)
+            response = self._add_once(target, body, requests, turn)
         except QueueNotFoundError:
             block_on(AsyncQueues(self._transport)._create_if_missing(queue))
-            return self._add_once(queue, job, requests)
+            response = self._add_once(target, body, requests, turn)
+        return response["jobs"] if len(jobs) > 1 else [response]
 
-    def _add_once(self, queue: str, job: JsonObject, requests: Requests | str) -> JsonObject:
+    def _add_once(self, target: str, body: JsonObject, requests: Requests | str, turn: int) -> JsonObject:
         """After an outage, the slot stays in `requests`, so that no other request supersedes its key."""
         if isinstance(requests, str):
-            policy = Policy(headers=(("idempotency-key", f"{requests}:{job.get('deduplication_id')}"),))
-            return self.call("POST", path("/v1/queues/{}/jobs", queue), job, policy)
-        name, slots = (queue, job.get("deduplication_id")), self._slots[process_key()]
+            headers = (("idempotency-key", f"{requests}:{body.get('deduplication_id')}"),)
+            return self.call("POST", target, body, headers=headers)
+        name, slots = (target, turn), self._slots[process_key()]
         if name not in requests:
             try:
                 requests[name] = slots.pop()
@@ -113,9 +116,9 @@ class Broker:
         if isinstance(request := requests[name], dict):
             return request
         slot, sequence = request
-        policy = Policy(headers=(("idempotency-key", f"millrace-slot:{slot}:{sequence}"),))
+        headers = (("idempotency-key", f"millrace-slot:{slot}:{sequence}"),)
         try:
-            response = requests[name] = self.call("POST", path("/v1/queues/{}/jobs", queue), job, policy)
+            response = requests[name] = self.call("POST", target, body, headers=headers)
         except MillraceError as error:
             if not isinstance(error, UnavailableError):
                 del requests[name]
@@ -213,7 +216,7 @@ class Broker:
         """Events are sent in the background, so that a worker never waits for a disk write or a failover."""
         record = {"partition": 0, "value": kombu_json.dumps(message)}
         if topic != TOPICS["topic"]:
-            self._call_topic("POST", topic, "records", record, Policy())
+            self._call_topic("POST", topic, "records", record)
             return
         events, sending = self._events[process_key()]
         events.append(record)
@@ -233,7 +236,7 @@ class Broker:
                 size += len(batch[-1]["value"])
             try:
                 if batch:
-                    self._call_topic("POST", TOPICS["topic"], "records", batch, Policy("freely"))
+                    self._call_topic("POST", TOPICS["topic"], "records", batch, repeat="freely")
             except MillraceError as error:
                 logger.warning("dropped %d events: %s", len(batch) + len(events), error)
                 events.clear()
@@ -252,7 +255,7 @@ class Broker:
         """Returns messages, each with the offset that follows it, and the offset of the next read."""
         route = path("partitions/0/records", offset=offset, wait=wait)
         try:
-            page = self._call_topic("GET", topic, route, None, Policy(lane="leases", wait=wait))
+            page = self._call_topic("GET", topic, route, None, lane="leases", wait=wait)
         except MillraceError as error:
             # Retention has passed the offset, or the topic was created again.
             if error.type != "offset-out-of-range":
@@ -265,19 +268,26 @@ class Broker:
                 messages.append((str(record["offset"] + 1), kombu_json.loads(record["value"])))
         return messages, page["next"]
 
-    def _call_topic(self, method: str, topic: str, route: str, body: object, policy: Policy) -> JsonObject:
+    def _call_topic(self, method: str, topic: str, route: str, body: object, **policy: Any) -> JsonObject:
         """Creates the topic first, because the broker would create it with the default retention."""
         name = self.prefix + topic
         target = path("/v1/topics/{}/", name) + route
         if name in self._topics:
             with suppress(NotFoundError):
-                return self.call(method, target, body, policy)
+                return self.call(method, target, body, **policy)
         # An operator may have created the topic for a user that cannot.
         with suppress(ConflictError, PermissionDeniedError):
             settings = {"name": name, "partition_count": 1, "configs": _TOPIC_CONFIGS}
-            self.call("POST", "/v1/topics", settings, Policy("freely"))
+            self.call("POST", "/v1/topics", settings, repeat="freely")
         self._topics.add(name)
-        return self.call(method, target, body, policy)
+        return self.call(method, target, body, **policy)
+
+
+def _with_lookup_key(job: JsonObject, turn: int) -> JsonObject:
+    if "run_at" not in job or turn == _LOOKUP_KEY_COUNT:
+        return job
+    headers = job["payload"]["headers"]
+    return {**job, "deduplication_id": _lookup_keys(headers["id"], headers.get("retries") or 0)[turn]}
 
 
 def _lookup_keys(task_id: str, first: int = 0) -> list[str]:

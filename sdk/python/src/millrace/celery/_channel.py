@@ -20,10 +20,10 @@ from kombu.transport import TRANSPORT_ALIASES, virtual
 from .._codec import JsonObject, seconds
 from .._lease import LONG_POLL_SECONDS_MAX
 from .._options import ClientOptions
-from .._request import Policy
 from ..errors import InvalidRequestError, PermissionDeniedError, UnavailableError
 from . import _requests  # noqa: F401
 from ._broker import TOPICS, Broker, Requests, logger
+from ._groups import batch_for
 from ._messages import job_of, priority_of
 from ._sources import Jobs, Source, Subscription
 
@@ -96,7 +96,10 @@ class Channel(virtual.Channel):  # type: ignore[misc]
             for queue in self.connection.app.amqp.queues.values():
                 maybe_declare(queue(self), self)
         kind = self.typeof(exchange).type
+        batch = batch_for(message["headers"], is_event=kind == "topic")
         if kind == "fanout" or not (is_task or self._needs_job(message["properties"], exchange, routing_key)):
+            if batch:
+                return batch.steps.append(partial(self._broker.append, TOPICS[kind], message))
             self._broker.append(TOPICS[kind], message)
             if exchange.endswith(".pidbox") and kind == "fanout":
                 self._apply_command(self.Message(message, channel=self))
@@ -112,8 +115,11 @@ class Channel(virtual.Channel):  # type: ignore[misc]
                 "add the queue to task_queues, or pass it in `declare`"
             )
         job = job_of(message, priority_of(message, self.connection.reverses_priorities))
-        for queue in queues:
-            self._broker.enqueue(self._broker.job_queue(queue), job, requests)
+        for queue in map(self._broker.job_queue, queues):
+            if batch:
+                batch.enqueue(self._broker, queue, job)
+            else:
+                self._broker.enqueue(queue, [job], requests)
 
     def _needs_job(self, properties: JsonObject, exchange: str, routing_key: str) -> bool:
         """Returns False for an event or a reply. A task of protocol 1 has no headers, but has `reply_to`."""
@@ -305,7 +311,7 @@ class Transport(virtual.Transport):  # type: ignore[misc]
         # Each URL gets the timeout, so that a broker that hangs does not hide the others.
         each = self.client.connect_timeout
         total = each and each * (self._urls.count(",") + 1)
-        self.broker.call("GET", "/v1/me", policy=Policy(attempt_timeout=each, retry_timeout=total))
+        self.broker.call("GET", "/v1/me", attempt_timeout=each, retry_timeout=total)
         return super().establish_connection()
 
     def register_with_event_loop(self, connection: object, hub: Any) -> None:

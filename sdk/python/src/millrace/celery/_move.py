@@ -126,7 +126,7 @@ def _enqueue(target: Any, counts: Counter[tuple[str, str]], key: str, queues: li
                 task["properties"]["body_encoding"] = None
         job = job_of(task, priority_of(task, is_reversed=True))
         for queue in queues:
-            target.broker.enqueue(target.broker.job_queue(queue), job, digest)
+            target.broker.enqueue(target.broker.job_queue(queue), [job], digest)
             counts["moved", f"to the queue {queue}"] += 1
     except (InvalidRequestError, LookupError, ValueError) as error:
         counts["left", f"in the key {key!r}: {error}"] += 1
