@@ -79,7 +79,8 @@ class RandomLeader {
 
   runCommands(count: number): void {
     for (let left = count; left > 0; left--) {
-      this.#wallMs += 1 + this.#random.below(50)
+      // After a longer pause, the next sweep finds leases that have expired or timed out.
+      this.#wallMs += 1 + this.#random.below(this.#random.chance(0.15) ? 1_500 : 50)
       const job = this.#known.at(-1 - this.#random.length(this.#known.length))!
       const queue = this.#random.chance(0.8) ? job.queue : this.#random.pick(QUEUES)
       this.#run(queue, this.#commandOf(queue, job))
@@ -130,7 +131,14 @@ class RandomLeader {
       return { id, token, action, result: '2', delayMs: random.length(300), ...progress }
     })
     const owner = `take-${this.#wallMs}`
-    const take = { id: owner, owner, retryId: `${random.below(5)}`, leaseMs: 1_000, countMax: 2, waitMs: 0 }
+    const take = {
+      id: owner,
+      owner,
+      retryId: `${random.below(5)}`,
+      leaseMs: random.pick([1_000, 3_000]),
+      countMax: 2,
+      waitMs: 0,
+    }
     const action = random.pick(JOB_ACTIONS)
     const ids = [...new Set(this.#known.slice(-5).map(({ id }) => id))]
     return random.pick<Command>([
@@ -151,7 +159,7 @@ class RandomLeader {
             state: random.pick([undefined, ...JOB_STATES]),
             next: null,
           },
-      { kind: 'expire', queue, id, token, leaseMs: 1_000, isTimeout: random.chance(0.3) },
+      { kind: 'sweep', queue },
       { kind: 'sweep', queue },
     ])
   }

@@ -1,6 +1,5 @@
 import { defineService } from '../../state-machine/service/define-service.ts'
 import { jobRoutes, jobRows } from './http/job-routes.ts'
-import { QueueFacade } from './http/queue-facade.ts'
 import { queueRoutes } from './http/queue-routes.ts'
 import { jobManifest } from './manifest.ts'
 import { runMessageDigest } from './run-messages.ts'
@@ -30,8 +29,5 @@ export const jobService = defineService<
       ? { kind: 'withdraw', queue: command.queue, takeId: command.take.id }
       : null,
   endpoints: (port) => ({ rowKinds: [jobRows(port)] }),
-  routes(port) {
-    const queues = new QueueFacade(port)
-    return [...queueRoutes(queues), ...jobRoutes(queues)]
-  },
+  routes: (port) => [...queueRoutes(port), ...jobRoutes(port)],
 })

@@ -169,7 +169,7 @@ export interface ServiceDecision<Command, Event, Reply>
    * `setValueOffset` after the events are applied.
    */
   readonly values?: readonly ValueWrite[]
-  readonly itemReplies?: ItemReplies
+  readonly itemReplies?: ItemReplies | undefined
   /**
    * A topic that the state machine must write to and that does not exist. The host tries to create it. Only
    * `due` and `undeliverable` may set this field. For `undeliverable`, the rest of the decision is ignored

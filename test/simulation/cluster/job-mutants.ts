@@ -63,7 +63,7 @@ export const JOB_MUTANTS: readonly JobMutant[] = [
       edit(
         `${JOBS}/queue-maintenance.js`,
         'return recoveryTimer(queue, 0);',
-        'queue.leases.inherited = this.#index.lastToken; return recoveryTimer(queue, 0);',
+        'queue.leases.inherited = this.#queues.leaseIndex.lastToken; return recoveryTimer(queue, 0);',
       ),
       edit(
         `${JOBS}/limits/start-limits.js`,
@@ -85,7 +85,7 @@ export const JOB_MUTANTS: readonly JobMutant[] = [
   {
     name: 'jobs: a paused queue grants leases',
     symptom: /started-while-paused/,
-    edits: [edit(`${JOBS}/leases/work-dispatcher.js`, 'queue.stored.isPaused', 'false')],
+    edits: [edit(`${JOBS}/leases/work-dispatcher.js`, 'stored.isPaused', 'false')],
   },
   {
     name: 'jobs: a job does not wait for a running dependency',

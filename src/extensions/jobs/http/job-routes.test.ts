@@ -12,13 +12,14 @@ const NO_JOBS = { kind: 'polled', statuses: [], jobs: [] }
 const newUser = () => ({ nextSlice: vi.fn(async () => {}) })
 
 /** Creates the routes of a service that replies only when the test calls an entry of `pending`. */
-function setUp() {
+function setUp(featureLevel = 1) {
   const pending: ((reply: object) => void)[] = []
   const send = () => new Promise((resolve) => pending.push(resolve))
   const routes = jobService.code().routes!({
     submit: send,
     query: send,
     allPartitions: [0],
+    featureLevel,
     isUnused: async () => false,
     environment: systemEnvironment,
   } as never)
@@ -81,6 +82,27 @@ it('reserves no memory for idle workers', async () => {
   await replyToAll(NO_JOBS)
   await call(1, 'GET /v1/queues/:queue/jobs/:id', {}, user)
   expect(pending).toHaveLength(33)
+})
+
+it('submits the take of an idle worker once, without reserving memory', async () => {
+  const { pending, call, replyToAll } = setUp(2)
+  const user = newUser()
+  await call(FLOOD_SIZE, 'POST /v1/queues/:queue/take', { body: { max_jobs: 4, wait_ms: 10_000 } }, user)
+  await call(1, 'GET /v1/queues/:queue/jobs/:id', {}, user)
+  expect(await replyToAll(NO_JOBS)).toBe(FLOOD_SIZE + 1)
+  expect(pending).toEqual([])
+})
+
+it('fetches the jobs that the leader has withheld from a flood of long polls in parts', async () => {
+  const { pending, call, replyToAll } = setUp(2)
+  await call(FLOOD_SIZE, 'POST /v1/queues/:queue/take', { body: { max_jobs: 4, wait_ms: 10_000 } })
+  await replyToAll({ ...NO_JOBS, isWithheld: true })
+  let servedCount = 0
+  while (pending.length > 0) {
+    expect(pending.length).toBeLessThanOrEqual(64)
+    servedCount += await replyToAll(NO_JOBS)
+  }
+  expect(servedCount).toBe(FLOOD_SIZE)
 })
 
 it("skips each page of other users' queues in a time slice of its own", async () => {

@@ -2,7 +2,7 @@ import { sumBy } from '../../../base/collections.ts'
 import type { RawJson } from '../../../base/json-syntax.ts'
 import { parseRfc3339, TIMESTAMP_REQUIREMENT } from '../../../base/rfc3339.ts'
 import { bindRoutes, defineRoute, resourceAccess } from '../../../endpoint/define-route.ts'
-import { failWith, recheckAccess } from '../../../endpoint/http-problem.ts'
+import { failWith } from '../../../endpoint/http-problem.ts'
 import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import { definitionName, type Validated } from '../../../endpoint/json-schemas.ts'
 import { VALUE_BYTES_CEILING } from '../../../model/broker/large-values.ts'
@@ -32,7 +32,7 @@ import {
 import { SEARCH_ROUTES } from './job-search-routes.ts'
 import { jobProblem, jobsUnavailableProblem } from './problems.ts'
 import { OF_QUEUE, type QueueRequest, queueAccess } from './queue-access.ts'
-import type { QueueFacade } from './queue-facade.ts'
+import { loadValue, type QueuePort, queryQueue, submitTake, submitToQueue } from './queue-requests.ts'
 
 /** The maximum number of dependencies in one request. It bounds the time that storing them takes. */
 const REQUEST_DEPENDENCIES_MAX = 5_000
@@ -44,6 +44,9 @@ const SMALL_VALUE_BYTES_MAX = 256 * 1024
 /** The results of one request that a leader below that level can store. */
 const OLD_RESULTS_BYTES_MAX = 4 * 1024 * 1024
 const DECODED_BYTES_MAX = 1024
+const TAKE_ID_BYTES = 12
+
+const takeIds = new WeakMap<QueuePort, { readonly prefix: string; count: number }>()
 
 const jobAccess = resourceAccess('queue', 'queue', {
   parameters: { ...OF_QUEUE, id: JOB_ID },
@@ -51,9 +54,9 @@ const jobAccess = resourceAccess('queue', 'queue', {
 })
 
 /** Returns the HTTP routes that enqueue, manage and lease jobs. */
-export function jobRoutes(queues: QueueFacade): readonly HttpRoute[] {
-  const valueLimit = () => valueLimitOf(queues.port)
-  return bindRoutes('Jobs', JOB_ROUTE_DOCS, queues, {
+export function jobRoutes(port: QueuePort): readonly HttpRoute[] {
+  const valueLimit = () => valueLimitOf(port)
+  return bindRoutes('Jobs', JOB_ROUTE_DOCS, port, {
     enqueueJob: { ...enqueueJob, valueLimit },
     enqueueJobs: { ...enqueueJobs, valueLimit },
     ...SEARCH_ROUTES,
@@ -68,7 +71,7 @@ export function jobRoutes(queues: QueueFacade): readonly HttpRoute[] {
   })
 }
 
-type LimitSource = Pick<QueueFacade['port'], 'featureLevel' | 'valueBytesMax'>
+type LimitSource = Pick<QueuePort, 'featureLevel' | 'valueBytesMax'>
 type ValueLimit = ReturnType<NonNullable<HttpRoute['valueLimit']>>
 
 const HIGHEST_VALUE_LIMIT: ValueLimit = { bytes: VALUE_BYTES_CEILING, hint: 'pass a reference to the data' }
@@ -94,8 +97,8 @@ const enqueueJob = defineRoute('POST', '/v1/queues/:queue/jobs', {
   ...queueAccess('write'),
   body: NEW_JOB_SCHEMA,
   responseSchemas: { 200: ENQUEUED_JOB_SCHEMA },
-  async handle(request, queues: QueueFacade) {
-    const [job] = await enqueue(queues, request, [toNewJob(request.body, 'the job', queues.port)])
+  async handle(request, port: QueuePort) {
+    const [job] = await enqueue(port, request, [toNewJob(request.body, 'the job', port)])
     return jsonResponse(200, job!)
   },
 })
@@ -104,19 +107,19 @@ const enqueueJobs = defineRoute('POST', '/v1/queues/:queue/job-batches', {
   ...queueAccess('write'),
   body: JOB_BATCH_SCHEMA,
   responseSchemas: { 200: ENQUEUED_JOBS_SCHEMA },
-  async handle(request, queues: QueueFacade) {
-    const jobs = request.body.jobs.map((job, index) => toNewJob(job, `jobs[${index}]`, queues.port))
+  async handle(request, port: QueuePort) {
+    const jobs = request.body.jobs.map((job, index) => toNewJob(job, `jobs[${index}]`, port))
     if (sumBy(jobs, ({ dependsOn }) => dependsOn?.length ?? 0) > REQUEST_DEPENDENCIES_MAX) {
       const detail = `the jobs have more than ${REQUEST_DEPENDENCIES_MAX} dependencies in total: split the batch`
       return jobProblem('invalid-dependency', detail)
     }
-    return jsonResponse(200, { jobs: await enqueue(queues, request, jobs) })
+    return jsonResponse(200, { jobs: await enqueue(port, request, jobs) })
   },
 })
 
-async function enqueue(queues: QueueFacade, request: QueueRequest, jobs: readonly NewJob[]) {
+async function enqueue(port: QueuePort, request: QueueRequest, jobs: readonly NewJob[]) {
   const { queue } = request.parameters
-  const { ids, duplicates } = await queues.submit({ kind: 'enqueue', queue, jobs }, 'enqueued', request)
+  const { ids, duplicates } = await submitToQueue(port, { kind: 'enqueue', queue, jobs }, 'enqueued', request)
   const results = ids.map((id) => ({ id, duplicate: false }))
   for (const index of duplicates) results[index]!.duplicate = true
   return results
@@ -200,14 +203,14 @@ const getJob = defineRoute('GET', '/v1/queues/:queue/jobs/:id', {
   ...jobAccess('read'),
   query: JOB_QUERY,
   responseSchemas: { 200: JOB_SCHEMA },
-  async handle(request, queues: QueueFacade) {
+  async handle(request, port: QueuePort) {
     const { queue, id } = request.parameters
     const includesExpired = request.query.include_expired ?? false
-    const reply = await queues.query({ kind: 'show-job', queue, id, includesExpired }, 'job', request)
+    const reply = await queryQueue(port, { kind: 'show-job', queue, id, includesExpired }, 'job', request)
     const largeBytes = (reply.payload?.large?.bytes ?? 0) + (reply.last?.large?.bytes ?? 0)
     if (largeBytes > 0) await request.reserveResponse?.(largeBytes)
-    const payload = await queues.load(queue, reply.payload, request)
-    const last = await queues.load(queue, reply.last, request)
+    const payload = await loadValue(port, queue, reply.payload, request)
+    const last = await loadValue(port, queue, reply.last, request)
     if ((reply.payload?.large && !payload?.text) || (reply.last?.large && !last?.text))
       return jobsUnavailableProblem({ rejected: 'unavailable' })
     // Only the last record can have a result.
@@ -228,9 +231,14 @@ function changeRoute(action: JobAction) {
     {
       ...jobAccess(isDelete ? 'delete' : 'write'),
       responseSchemas: { 200: JOB_SUMMARY_SCHEMA },
-      async handle(request, queues: QueueFacade) {
+      async handle(request, port: QueuePort) {
         const { queue, id } = request.parameters
-        const { job } = await queues.submit({ kind: 'change-job', action, queue, id }, 'job-changed', request)
+        const { job } = await submitToQueue(
+          port,
+          { kind: 'change-job', action, queue, id },
+          'job-changed',
+          request,
+        )
         return jsonResponse(200, jobSummaryJson(queue, job))
       },
     },
@@ -244,8 +252,8 @@ const takeJobs = defineRoute('POST', '/v1/queues/:queue/take', {
   body: TAKE_JOBS_SCHEMA,
   responseSchemas: { 200: LEASED_JOBS_SCHEMA },
   longPolls: (body) => body.wait_ms > 0,
-  async handle(request, queues: QueueFacade) {
-    const { jobs, isAvailable } = await poll(queues, request, [], request.body, request.body.wait_ms)
+  async handle(request, port: QueuePort) {
+    const { jobs, isAvailable } = await poll(port, request, [], request.body, request.body.wait_ms)
     return rawJsonResponse(isAvailable === undefined ? {} : { available: isAvailable }, {
       jobs: leasedJobsText(jobs),
     })
@@ -257,12 +265,12 @@ const reportJobs = defineRoute('POST', '/v1/queues/:queue/reports', {
   isIdempotent: false,
   body: JOB_REPORTS_SCHEMA,
   responseSchemas: { 200: REPORT_RESULTS_SCHEMA },
-  async handle(request, queues: QueueFacade) {
-    const reports = request.body.reports.map((report) => toReport(report, queues.port))
+  async handle(request, port: QueuePort) {
+    const reports = request.body.reports.map((report) => toReport(report, port))
     const resultBytes = sumBy(reports, ({ result = '' }) => Buffer.byteLength(result))
-    if (resultBytes > OLD_RESULTS_BYTES_MAX && queues.port.featureLevel < LARGE_VALUES_LEVEL)
+    if (resultBytes > OLD_RESULTS_BYTES_MAX && port.featureLevel < LARGE_VALUES_LEVEL)
       return jobProblem('payload-too-large', `the results have ${resultBytes} bytes: send smaller batches`)
-    const { statuses, jobs } = await poll(queues, request, reports, request.body.take, 0)
+    const { statuses, jobs } = await poll(port, request, reports, request.body.take, 0)
     const results = statuses.map((status) => ({ status }))
     return rawJsonResponse({ results }, { jobs: leasedJobsText(jobs) })
   },
@@ -295,38 +303,40 @@ function exceededLimit({ bytes, depth }: RawJson, limit: ValueLimit): string | n
     : null
 }
 
-/**
- * Applies a worker's reports, and leases more jobs to it if `next` is set. If the worker disconnects or loses
- * its permission while it waits, the work returns to the queue without using an attempt.
- */
-async function poll(
-  queues: QueueFacade,
+/** Applies a worker's reports, and leases more jobs to it if `next` is set. */
+function poll(
+  port: QueuePort,
   request: QueueRequest,
   reports: readonly JobReport[],
   next: Validated<typeof NEXT_JOBS_SCHEMA> | undefined,
   waitMs: number,
 ) {
   const { queue } = request.parameters
-  if (next === undefined) return queues.submit({ kind: 'poll', queue, reports }, 'polled', request)
+  if (next === undefined) return submitToQueue(port, { kind: 'poll', queue, reports }, 'polled', request)
   const { request_id: retryId, owner, names, lease_ms: leaseMs, max_jobs: countMax } = next
   requireUnicode(retryId, 'request_id')
-  const id = queues.newTakeId()
-  const take = { id, retryId, owner, names, leaseMs, countMax, waitMs: 0, isPrefetch: next.prefetch }
-  const withdraw = () => queues.withdraw(queue, id, request)
-  const aborted = waitMs > 0 ? request.aborted : null
-  aborted?.addEventListener('abort', withdraw)
-  try {
-    // A long poll reserves no memory for its reply, so it starts only if no job is available.
-    let reply = await queues.take({ kind: 'poll', queue, reports, take }, request)
-    if (reply.jobs.length === 0 && !reply.isAvailable && waitMs > 0 && !request.aborted.aborted) {
-      const longPoll = { kind: 'poll', queue, reports: [], take: { ...take, waitMs } } as const
-      reply = await queues.take(longPoll, request)
-    }
-    const denial = recheckAccess(request, { operation: 'read', type: 'queue', name: queue })
-    // The listener does not run if the worker had disconnected before the request started.
-    if (denial !== null || aborted?.aborted) withdraw()
-    return denial === null ? reply : failWith(denial)
-  } finally {
-    aborted?.removeEventListener('abort', withdraw)
+  const id = newTakeId(port)
+  // `submitTake` may have to repeat the take, even if the client never does.
+  const take = {
+    id,
+    retryId: retryId ?? id,
+    owner,
+    names,
+    leaseMs,
+    countMax,
+    waitMs,
+    isPrefetch: next.prefetch,
   }
+  return submitTake(port, { kind: 'poll', queue, reports, take }, request)
+}
+
+/** Returns a `TakeRequest.id` that is unique across brokers and restarts. */
+function newTakeId(port: QueuePort): string {
+  const environment = port.environment ?? failWith(jobsUnavailableProblem({ rejected: 'loading' }))
+  const ids = takeIds.get(port) ?? {
+    prefix: environment.randomBytes(TAKE_ID_BYTES).toString('base64url'),
+    count: 0,
+  }
+  takeIds.set(port, ids)
+  return `${ids.prefix} ${ids.count++}`
 }

@@ -26,7 +26,7 @@ import {
 } from './job-schemas.ts'
 import { jobProblem } from './problems.ts'
 import { OF_QUEUE, type QueueRequest, queueAccess } from './queue-access.ts'
-import type { QueueFacade } from './queue-facade.ts'
+import { loadValue, type QueuePort, queryQueue, submitToQueue } from './queue-requests.ts'
 
 /** The maximum number of scan steps per request: 2 million rows, or the values of 10,000 jobs. */
 const STEPS_MAX = 20
@@ -65,9 +65,9 @@ const listJobs = defineRoute('GET', '/v1/queues/:queue/jobs', {
   ...queueAccess('read'),
   query: JOBS_QUERY,
   responseSchemas: { 200: JOB_PAGE_SCHEMA },
-  async handle(request, queues: QueueFacade) {
+  async handle(request, port: QueuePort) {
     const { limit } = request.query
-    const page = await findJobs(queues, request, request.query, { limit, values: 'errors' })
+    const page = await findJobs(port, request, request.query, { limit, values: 'errors' })
     const texts = page.jobs.map((job) => jobText(request.parameters.queue, job))
     return rawJsonResponse({ next: toCursor(page) }, { jobs: arrayText(texts) })
   },
@@ -85,7 +85,7 @@ const changeJobs = defineRoute('POST', '/v1/queues/:queue/job-actions', {
     // The counts of a search reveal what the payloads contain.
     ...(isLookup(body) ? [] : [{ operation: 'read', type: 'queue', name: parameters.queue } as const]),
   ],
-  async handle(request, queues: QueueFacade) {
+  async handle(request, port: QueuePort) {
     const { body, parameters } = request
     // An application has cancelled its jobs on purpose, so they run again only if the filter names them.
     const { action, state = action === 'retry' ? 'failed' : undefined } = body
@@ -101,7 +101,7 @@ const changeJobs = defineRoute('POST', '/v1/queues/:queue/job-actions', {
       : undefined
     const { jobs, next, end, selection } =
       lookup === undefined
-        ? await findJobs(queues, request, { ...body, ...(state && { state }) }, options)
+        ? await findJobs(port, request, { ...body, ...(state && { state }) }, options)
         : { jobs: [], next: null, end: 0, selection: '' }
     if (body.dry_run) {
       const changed = jobs.filter(({ job }) => STATES_OF_ACTION[action].includes(job.state)).length
@@ -126,7 +126,7 @@ const changeJobs = defineRoute('POST', '/v1/queues/:queue/job-actions', {
       end,
     } as const
     // The response uses only the reply, because a retry with an Idempotency-Key scans other jobs.
-    const reply = await queues.submit(command, 'jobs-changed', request)
+    const reply = await submitToQueue(port, command, 'jobs-changed', request)
     return jsonResponse(200, {
       changed: reply.changedCount,
       skipped: reply.skippedCount,
@@ -140,8 +140,9 @@ const listJobErrors = defineRoute('GET', '/v1/queues/:queue/job-errors', {
   ...queueAccess('read'),
   query: { name: JOB_FILTER.name },
   responseSchemas: { 200: JOB_ERRORS_SCHEMA },
-  async handle(request, queues: QueueFacade) {
-    const reply = await queues.query(
+  async handle(request, port: QueuePort) {
+    const reply = await queryQueue(
+      port,
       { kind: 'list-errors', ...request.parameters, ...request.query },
       'errors',
       request,
@@ -175,7 +176,7 @@ export const SEARCH_ROUTES = { listJobs, listJobErrors, changeJobs }
  * `selection` encodes the next job number and the time at the start of the scan.
  */
 async function findJobs(
-  queues: QueueFacade,
+  port: QueuePort,
   request: QueueRequest,
   filter: Filter,
   options: Pick<JobScan, 'limit' | 'values' | 'isOldestFirst' | 'dependsOnAttempts'>,
@@ -208,8 +209,8 @@ async function findJobs(
     const freeCount = options.limit - jobs.length
     const step =
       text === undefined ? { limit: freeCount } : ({ limit: STEP_JOBS, values: 'results' } as const)
-    const page = await queues.query({ ...query, ...step, after, before }, 'jobs', request)
-    const matches = text === undefined ? page.jobs : await filterByText(page.jobs, text, queues, request)
+    const page = await queryQueue(port, { ...query, ...step, after, before }, 'jobs', request)
+    const matches = text === undefined ? page.jobs : await filterByText(page.jobs, text, port, request)
     jobs.push(...matches.slice(0, freeCount))
     bytes += sumBy(matches, lengthOf)
     const next = matches.length > freeCount ? jobNumberOfId(jobs.at(-1)!.job.id) : page.next
@@ -241,7 +242,7 @@ function parseTime(name: string, text: string | undefined): number | undefined {
 async function filterByText(
   jobs: readonly StoredJob[],
   text: string,
-  queues: QueueFacade,
+  port: QueuePort,
   request: QueueRequest,
 ) {
   const { parameters, traffic } = request
@@ -249,8 +250,8 @@ async function filterByText(
   const matches: StoredJob[] = []
   let bytes = 0
   for (const job of jobs) {
-    const payload = await queues.load(parameters.queue, job.payload, request)
-    const last = await queues.load(parameters.queue, job.last, request)
+    const payload = await loadValue(port, parameters.queue, job.payload, request)
+    const last = await loadValue(port, parameters.queue, job.last, request)
     for (const part of searchedTexts({ ...job, payload, last })) {
       bytes += part.length
       if (bytes >= SLICE_BYTES) await traffic?.nextSlice(bytes)

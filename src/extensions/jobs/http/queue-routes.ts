@@ -12,7 +12,7 @@ import { RATE_SCOPES } from '../state/limits/rate-usage.ts'
 import { formatTime } from './job-json.ts'
 import { JOB_ROUTE_DOCS } from './job-route-docs.ts'
 import { jobProblem } from './problems.ts'
-import type { QueueFacade } from './queue-facade.ts'
+import { type QueuePort, queryAllQueues, queryQueue, submitToQueue } from './queue-requests.ts'
 import {
   QUEUE_ACTIVITY_SCHEMA,
   QUEUE_NAME,
@@ -22,8 +22,8 @@ import {
 } from './queue-schemas.ts'
 
 /** Returns the HTTP routes that manage job queues. */
-export function queueRoutes(queues: QueueFacade): readonly HttpRoute[] {
-  return bindRoutes('Jobs', JOB_ROUTE_DOCS, queues, {
+export function queueRoutes(port: QueuePort): readonly HttpRoute[] {
+  return bindRoutes('Jobs', JOB_ROUTE_DOCS, port, {
     listQueues,
     getQueue: crud.get,
     getQueueActivity,
@@ -43,8 +43,8 @@ const listQueues = defineListRoute('/v1/queues', {
     ['failing'],
     '`failing` returns only queues that are stalled, or have jobs that failed in the last hour.',
   ),
-  read: (queues: QueueFacade, page, request, only) =>
-    queues.list({ kind: 'list-queues', page, only }, request),
+  read: (port: QueuePort, page, request, only) =>
+    queryAllQueues(port, { kind: 'list-queues', page, only }, request),
   nameOf: ({ name }) => name,
   toJson: queueJson,
 })
@@ -56,13 +56,13 @@ const crud = defineCrudRoutes('/v1/queues/:queue', {
   body: QUEUE_SETTINGS_SCHEMA,
   changesTitle: 'QueueChanges',
   schema: QUEUE_SCHEMA,
-  async read(request, queues: QueueFacade) {
-    const { state } = await queues.query({ kind: 'show-queue', ...request.parameters }, 'queue', request)
+  async read(request, port: QueuePort) {
+    const { state } = await queryQueue(port, { kind: 'show-queue', ...request.parameters }, 'queue', request)
     const ownership = { field: 'dead_letter', owner: state.owner }
     // The version does not cover the counts.
     return { json: queueJson(state), version: state.version, ownership, isAlwaysSent: true }
   },
-  async save(request, queues, kept) {
+  async save(request, port, kept) {
     const { queue } = request.parameters
     const {
       name: _name,
@@ -75,26 +75,31 @@ const crud = defineCrudRoutes('/v1/queues/:queue', {
     validateRateLimits(settings)
     const owner = kept
       ? kept.owner
-      : queues.port.authorize(request, queueOwnerPermissions({ name: queue, settings }))
+      : port.authorize(request, queueOwnerPermissions({ name: queue, settings }))
     const command = { kind: 'put-queue', queue, settings, owner, ...parseVersionCondition(request) } as const
-    const { state, isNew } = await queues.submit(command, 'queue', request)
+    const { state, isNew } = await submitToQueue(port, command, 'queue', request)
     return { json: queueJson(state), version: state.version, isNew }
   },
-  async remove(request, queues) {
+  async remove(request, port) {
     const command = {
       kind: 'delete-queue',
       ...request.parameters,
       ...parseVersionCondition(request),
     } as const
-    return queueJson((await queues.submit(command, 'queue', request)).state)
+    return queueJson((await submitToQueue(port, command, 'queue', request)).state)
   },
 })
 
 const getQueueActivity = defineRoute('GET', '/v1/queues/:queue/activity', {
   ...access('describe'),
   responseSchemas: { 200: QUEUE_ACTIVITY_SCHEMA },
-  async handle(request, queues: QueueFacade) {
-    const reply = await queues.query({ kind: 'show-activity', ...request.parameters }, 'activity', request)
+  async handle(request, port: QueuePort) {
+    const reply = await queryQueue(
+      port,
+      { kind: 'show-activity', ...request.parameters },
+      'activity',
+      request,
+    )
     return jsonResponse(200, activityJson(reply.activity))
   },
 })
@@ -103,9 +108,9 @@ function pauseRoute(action: 'pause' | 'resume') {
   return defineRoute('POST', `/v1/queues/:queue/${action}`, {
     ...access('alter'),
     responseSchemas: { 200: QUEUE_SCHEMA },
-    async handle(request, queues: QueueFacade) {
+    async handle(request, port: QueuePort) {
       const command = { kind: 'pause-queue', ...request.parameters, isPaused: action === 'pause' } as const
-      return jsonResponse(200, queueJson((await queues.submit(command, 'queue', request)).state))
+      return jsonResponse(200, queueJson((await submitToQueue(port, command, 'queue', request)).state))
     },
   })
 }

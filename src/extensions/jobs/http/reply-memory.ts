@@ -22,7 +22,7 @@ const budgets = new WeakMap<object, ByteBudget>()
  * response only when it exists, so small requests could otherwise pile up gigabytes on a queue's leader.
  * @throws ProblemError if the client disconnected or lost its permission while the request waited
  */
-export async function withReplyMemory<Reply>(
+export function withReplyMemory<Reply>(
   message: JobCommand | JobQuery,
   request: HttpRequest,
   send: () => Promise<Reply>,
@@ -43,7 +43,7 @@ export async function withReplyMemory<Reply>(
   })
 }
 
-/** Returns 0 for a small reply, for a large value, which has its own budget, and for a long poll, which would hold its reservation while it is idle. */
+/** Returns 0 for a small reply, for a large value, which has its own budget, and for a long poll: see `LONG_POLL_BYTES_MAX`. */
 function replyBytesMax(message: JobCommand | JobQuery): number {
   switch (message.kind) {
     case 'poll':

@@ -15,7 +15,6 @@ import {
   jobNumberOfId,
   STATE_OF_STAGE,
 } from './job-row.ts'
-import { cancelLeaseTimer } from './leases/attempts.ts'
 import { GROUPS_MAX } from './limits/job-groups.ts'
 
 /** A bulk action ends its step after it has checked this many dependencies. */
@@ -74,7 +73,6 @@ const ACTIONS: Record<JobAction, (job: Job, changes: JobChanges) => string | nul
       if (dependents.length === DEPENDENTS_MAX || dependents.some(needsResult))
         return 'other jobs still need its result: delete them first'
     }
-    if (isRunning(job)) changes.timers.push(cancelLeaseTimer(jobIdOf(job)))
     changes.set({ ...job, stage: 'removed', payloadBytes: 0 })
     return null
   },
@@ -95,7 +93,7 @@ export function changeJob(
     return replyWith(requestId, jobRejection('job-state-conflict', detail))
   }
   const reply = { kind: 'job-changed', job: summarize(changes.queue, changes.find(id) ?? job) } as const
-  return { ...changes.toDecision(), replies: [{ requestId, reply }] }
+  return changes.toDecision([{ requestId, reply }])
 }
 
 /** Applies an operator's action to many jobs, in the order of their IDs in the command. */
@@ -150,5 +148,5 @@ export function changeJobs(
     unscannedCount:
       next === null ? 0 : changes.queue.jobs.countBetween(Math.min(next, end), Math.max(next, end)),
   } as const
-  return { ...changes.toDecision(), replies: [{ requestId, reply }] }
+  return changes.toDecision([{ requestId, reply }])
 }

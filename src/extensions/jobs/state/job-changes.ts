@@ -1,8 +1,9 @@
 import type { ServiceContext, ValueText, ValueWrite } from '../../../state-machine/service/service-machine.ts'
 import { valueBytesOf } from '../../../state-machine/service/values/value-block.ts'
+import type { RequestReply } from '../../../state-machine/state-machine.ts'
 import { type AttemptValue, encodeAttemptValues, VALUE_MEMORY_BYTES } from './attempt-index.ts'
 import type { JobDependencies } from './dependencies/dependency-index.ts'
-import type { JobTimer } from './job-commands.ts'
+import type { JobReply } from './job-commands.ts'
 import type { JobDecision } from './job-decision.ts'
 import {
   encodeJobs,
@@ -28,7 +29,7 @@ import {
 } from './job-values.ts'
 import { SHORT_ERROR_LENGTH } from './leases/attempts.ts'
 import type { Lease } from './leases/lease-index.ts'
-import type { Queue } from './queue-store.ts'
+import type { JobsEvent, Queue } from './queue-store.ts'
 import { reportChanges } from './scheduled/run-reports.ts'
 
 /** An attempt's record up to this length is stored as it is, even in a full queue. */
@@ -45,7 +46,6 @@ interface EncodedRecord extends Pick<AttemptRecord, 'attempt' | 'outcome'> {
 export class JobChanges {
   readonly queue: Queue
   readonly wallMs: number
-  readonly timers: JobTimer[] = []
   readonly values: ValueWrite[] = []
   readonly #context: ServiceContext
   /** The errors to report to the scheduler, by job number. */
@@ -115,10 +115,12 @@ export class JobChanges {
     const hasDeadLetter = state === 'failed' && this.queue.stored.settings.dead_letter !== undefined
     this.countOutcome(job, state)
     // A job that this one was debounced behind must not be retried, even after retention has removed this one.
-    if (state !== 'cancelled' && !job.isScheduled)
+    if (job.hash !== null && state !== 'cancelled' && !job.isScheduled)
       for (const older of this.withSameHash(job))
         if (older.number < job.number) this.#jobs.set(older.number, { ...older, isSuperseded: true })
-    this.set({ ...job, stage: hasDeadLetter ? 'dead-lettering' : stage, atMs: this.wallMs })
+    job.stage = hasDeadLetter ? 'dead-lettering' : stage
+    job.atMs = this.wallMs
+    this.set(job)
   }
 
   /** Adds an outcome to the metrics and the history of the queue. */
@@ -142,7 +144,7 @@ export class JobChanges {
   /**
    * Stores the record of the attempt that held `lease`, and removes the oldest one from a full history. In a full
    * queue, it is shortened and replaces the previous record. Without a lease, the record explains why the job did
-   * not start. Returns the job to pass to `set` or `finish`.
+   * not start. Changes `job`, which you must then pass to `set` or `finish`.
    */
   addRecord(
     job: Job,
@@ -150,7 +152,7 @@ export class JobChanges {
     outcome: AttemptRecord['outcome'],
     error: AttemptError | null,
     result: ValueText = '',
-  ): Job {
+  ): void {
     const { wallMs: endedMs, queue } = this
     const { owner = '', startedMs = endedMs } = lease ?? {}
     if (lease !== undefined) {
@@ -174,7 +176,7 @@ export class JobChanges {
     if (job.isScheduled) this.#runErrors.set(job.number, error?.error)
     if (job.sequence >= HISTORY_ATTEMPTS_MAX) this.#removeRecord(job, HISTORY_ATTEMPTS_MAX)
     if (job.sequence > 0 && this.isFull()) this.#removeRecord(job, 1)
-    return { ...job, sequence: nextSequence(job) }
+    job.sequence = nextSequence(job)
   }
 
   #encodeRecord(record: AttemptRecord): string {
@@ -198,24 +200,16 @@ export class JobChanges {
     if (bytes > 0) this.values.push(value)
   }
 
-  toDecision(): Omit<JobDecision, 'replies' | 'next'> {
-    const { timers, values } = this
-    if (this.#jobs.size + this.#dependencies.length === 0) return { events: [], timers }
+  /** Returns the step that stores the changes, with `replies`. */
+  toDecision(replies: readonly RequestReply<JobReply>[] = []): Omit<JobDecision, 'next'> {
+    if (this.#jobs.size + this.#dependencies.length === 0) return { events: [], replies }
     const jobs = [...this.#jobs.values()]
-    const event = {
-      kind: 'jobs',
-      queue: this.queue.stored.name,
-      rows: encodeJobs(jobs),
-      ...(this.#attempts.length > 0 && { attempts: encodeAttemptValues(this.#attempts) }),
-      ...(this.#dependencies.length > 0 && { dependencies: this.#dependencies }),
-    } as const
+    const event: JobsEvent = { kind: 'jobs', queue: this.queue.stored.name, rows: encodeJobs(jobs) }
+    if (this.#attempts.length > 0) event.attempts = encodeAttemptValues(this.#attempts)
+    if (this.#dependencies.length > 0) event.dependencies = this.#dependencies
     const errorOf = ({ number }: Job) => ({ error: this.#runErrors.get(number) })
-    return {
-      events: [event],
-      timers,
-      values,
-      effects: reportChanges(this.queue, jobs, errorOf, this.#context),
-    }
+    const effects = reportChanges(this.queue, jobs, errorOf, this.#context)
+    return { events: [event], replies, values: this.values, effects }
   }
 }
 

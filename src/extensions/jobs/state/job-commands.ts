@@ -61,6 +61,7 @@ export interface TakeRequest {
   readonly leaseMs: number
   /** If 0, the worker only watches: it waits until it could take a job. */
   readonly countMax: number
+  /** With 0, the route has reserved memory for a reply of `TAKE_BYTES_MAX`. Otherwise see `LONG_POLL_BYTES_MAX`. */
   readonly waitMs: number
   /** Whether the jobs wait in the worker until it reports their start. */
   readonly isPrefetch?: boolean | undefined
@@ -131,16 +132,7 @@ export type JobCommand = { readonly queue: string } & (
 
 /** A command from one of the timers of a queue. */
 export type DispatchCommand =
-  /** Ends the attempt at a job, because its lease expired or it timed out. */
-  | {
-      readonly kind: 'expire'
-      readonly queue: string
-      readonly id: string
-      readonly token: number
-      readonly leaseMs: number
-      readonly isTimeout: boolean
-    }
-  /** Ends a worker's long poll after its wait time. */
+  /** Ends the wait of a worker's `take`. */
   | { readonly kind: 'wait-timeout'; readonly queue: string; readonly request: string }
   /** Leases any available work to the waiting workers. */
   | { readonly kind: 'offer'; readonly queue: string }
@@ -390,4 +382,6 @@ export type JobReply =
       readonly jobs: readonly LeasedJob[]
       /** For a take of 0 jobs: whether a take of more would have leased one. */
       readonly isAvailable?: boolean
+      /** Set if the take has leased jobs that exceed `LONG_POLL_BYTES_MAX`. Repeat it without a wait to get them. */
+      readonly isWithheld?: boolean
     }

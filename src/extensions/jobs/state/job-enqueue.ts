@@ -56,9 +56,10 @@ export function enqueueJobs(
   if (rejection !== null) return replyWith(requestId, rejection)
   queue.stats.counts.enqueued += ids.length - duplicates.length
   queue.stats.history.add('enqueued', ids.length - duplicates.length, context.wallMs)
-  const decision = batch.changes.toDecision()
-  const events = added.length === 0 ? [] : [...texts.events, ...decision.events]
-  return { ...decision, events, replies: [{ requestId, reply: { kind: 'enqueued', ids, duplicates } }] }
+  const reply = { kind: 'enqueued', ids, duplicates } as const
+  if (added.length === 0) return replyWith(requestId, reply)
+  const decision = batch.changes.toDecision([{ requestId, reply }])
+  return texts.events.length === 0 ? decision : { ...decision, events: [...texts.events, ...decision.events] }
 }
 
 /** Stages the jobs of one request in order, so that each can duplicate, replace or depend on an earlier one. */

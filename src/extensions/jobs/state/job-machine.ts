@@ -24,7 +24,6 @@ import {
   type ValueCapability,
 } from '../../../state-machine/service/service-machine.ts'
 import type { ScrapeTime, ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
-import { END_OF_ITERATION } from '../../../state-machine/state-machine.ts'
 import { NamedTimers } from '../../../state-machine/timers/named-timers.ts'
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
 import type { RunRequest } from '../run-messages.ts'
@@ -33,13 +32,19 @@ import type { DispatchCommand, JobCommand, JobQuery, JobReply, NewJob, QueueLook
 import { queueDenialReason, queueOfDeadLetter } from './job-dead-letters.ts'
 import { chainSteps, type JobDecision, type Steps } from './job-decision.ts'
 import { enqueueJobs } from './job-enqueue.ts'
-import { JobLeases } from './job-leases.ts'
 import { JobQueues } from './job-queues.ts'
 import { queueNotFound } from './job-rejections.ts'
 import { HandlerLists } from './leases/handler-lists.ts'
 import { LeaseIndex } from './leases/lease-index.ts'
 import { WaitingWorkers } from './leases/waiting-workers.ts'
-import { WorkDispatcher } from './leases/work-dispatcher.ts'
+import {
+  type Dispatcher,
+  endWait,
+  offerJobs,
+  offerTimer,
+  pollJobs,
+  withdrawTake,
+} from './leases/work-dispatcher.ts'
 import { QueueMaintenance } from './queue-maintenance.ts'
 import { QueueMonitor } from './queue-monitor.ts'
 import { type QueueEvent, QueueStore } from './queue-store.ts'
@@ -68,7 +73,7 @@ export class JobMachine implements ServiceMachine<Command, QueueEvent, JobReply,
   readonly #maintenance: QueueMaintenance
   readonly #monitor: QueueMonitor
   readonly #queues: JobQueues
-  readonly #dispatcher: WorkDispatcher
+  readonly #dispatcher: Dispatcher
 
   constructor(
     timerQueue: TimerQueue,
@@ -76,22 +81,15 @@ export class JobMachine implements ServiceMachine<Command, QueueEvent, JobReply,
     memory = unlimitedMemory(),
     shard: Shard = { partition: 0, partitionCount: 1 },
   ) {
-    const index = new LeaseIndex(tokenFloor)
-    this.#store = new QueueStore(memory, index, shard)
+    this.#store = new QueueStore(memory, new LeaseIndex(tokenFloor), shard)
     this.values = this.#store
     const waiting = new WaitingWorkers(memory.state.limits.userPercent)
     this.#wallTimers = new NamedTimers(timerQueue)
-    this.#maintenance = new QueueMaintenance(this.#store, this.#wallTimers, index)
+    this.#maintenance = new QueueMaintenance(this.#store, this.#wallTimers)
     this.#monitor = new QueueMonitor(this.#store, waiting, shard.partitionCount)
     this.#queues = new JobQueues(this.#store, this.#maintenance, this.#monitor)
-    this.#dispatcher = new WorkDispatcher({
-      jobs: new JobLeases(this.#store, index),
-      queues: this.#store,
-      maintenance: this.#maintenance,
-      waiting,
-      handlerLists: new HandlerLists(memory.state),
-      index,
-    })
+    const handlerLists = new HandlerLists(memory.state)
+    this.#dispatcher = { store: this.#store, maintenance: this.#maintenance, waiting, handlerLists }
   }
 
   decide(command: Command, requestId: number, context: ServiceContext): JobDecision {
@@ -104,25 +102,29 @@ export class JobMachine implements ServiceMachine<Command, QueueEvent, JobReply,
 
   *#decide(command: Command, requestId: number, context: ServiceContext): Steps {
     this.#maintenance.detectOutage(queueOf(command), context)
+    const dispatcher = this.#dispatcher
     switch (command.kind) {
+      case 'enqueue':
+        yield this.#enqueue(command.queue, command.jobs, requestId, context)
+        break
       case 'poll':
-        return yield* this.#dispatcher.poll(
+        return yield* pollJobs(
+          dispatcher,
           { poll: command, requestId, user: context.principal, statuses: [] },
           context,
         )
       case 'continue-poll':
-        return yield* this.#dispatcher.poll(command, context)
-      case 'wait-timeout':
-        return yield* this.#dispatcher.endWait(command.queue, command.request)
+        return yield* pollJobs(dispatcher, command, context)
+      case 'wait-timeout': {
+        const waiter = dispatcher.waiting.get(command.queue, command.request)
+        return yield waiter ? endWait(dispatcher, waiter) : NO_CHANGE
+      }
       case 'withdraw':
-        yield* this.#dispatcher.withdraw(command.queue, command.takeId, context)
+        yield* withdrawTake(dispatcher, command.queue, command.takeId, context)
         yield replyWith(requestId, { kind: 'polled', statuses: [], jobs: [] })
         break
-      case 'expire':
-        yield this.#dispatcher.expire(command, context)
-        break
       case 'sweep':
-        this.#maintenance.onSweepTimer(command.queue)
+        yield this.#maintenance.onSweepTimer(command.queue, context)
         break
       case 'recover':
         yield this.#maintenance.recover(command.queue, command.after, context)
@@ -133,7 +135,13 @@ export class JobMachine implements ServiceMachine<Command, QueueEvent, JobReply,
         yield* this.#queues.decide(command, requestId, context)
     }
     // An idle worker's lease is committed together with the change that made the work available.
-    yield* this.#dispatcher.offer(command.queue, context)
+    yield* offerJobs(dispatcher, command.queue, context)
+  }
+
+  #enqueue(name: string, jobs: readonly NewJob[], requestId: number, context: ServiceContext): JobDecision {
+    const queue = this.#store.get(name)
+    if (queue === undefined) return replyWith(requestId, queueNotFound(name))
+    return enqueueJobs(this.#store, queue, jobs, requestId, context)
   }
 
   consumeDigest(digest: unknown, context: ServiceContext): InputDecision<QueueEvent, Command> {
@@ -146,23 +154,15 @@ export class JobMachine implements ServiceMachine<Command, QueueEvent, JobReply,
     { queue: name, job }: { queue: string; job: NewJob },
     context: ServiceContext,
   ): JobDecision | RowError {
-    const queue = this.#store.get(name)
-    const decision = queue
-      ? enqueueJobs(this.#store, queue, [job], -1, context)
-      : replyWith(-1, queueNotFound(name))
+    const decision = this.#enqueue(name, [job], -1, context)
     const { reply } = decision.replies![0]!
     if (reply.kind === 'job-rejected')
       return {
         error: reply.detail,
         isTemporary: !['invalid-dependency', 'bad-request'].includes(reply.reason),
       }
-    const offer = {
-      key: `offer ${name}`,
-      delayMs: END_OF_ITERATION,
-      command: { kind: 'offer', queue: name },
-    } as const
     // A spread of the decision would take a quarter of this method's time.
-    return Object.assign(decision, { replies: [], timers: [...(decision.timers ?? []), offer] })
+    return Object.assign(decision, { replies: [], timers: [offerTimer(name)] })
   }
 
   /** A full queue rejects the scheduler's jobs, so it never blocks the messages for other queues. */

@@ -37,7 +37,7 @@ export function showJob(
     if (queue.jobs.attempts.get(recordKey(job, age)) !== undefined)
       attempts.push({ record: readRecord(recordKey(job, age)), progress: readValue(progressKey(job, age)) })
   const last = job.sequence > 0 ? readRecord(recordKey(job, 1)) : undefined
-  const lease = queue.leases.get(jobIdOf(job))
+  const lease = queue.leases.get(job.number)
   if (lease !== undefined) {
     const { owner, startedMs = job.atMs } = lease
     attempts.push({ record: { owner, startedMs }, progress: readValue(progressKey(job, 0)) })
@@ -98,7 +98,7 @@ function mayMatchSince({ leases, stats }: Queue, job: Job, query: JobScan, wallM
     !isLater(Math.floor(stats.lastRetryMs))
   )
     return false
-  if (isRunning(job)) return isLater(Math.floor(leases.get(jobIdOf(job))!.startedMs ?? 0))
+  if (isRunning(job)) return isLater(Math.floor(leases.get(job.number)!.startedMs ?? 0))
   return isLater(isFinished(job) || job.stage === 'waiting' ? job.atMs : job.atMs - job.delayMs)
 }
 
@@ -178,8 +178,8 @@ export function summarize({ leases, jobs }: Queue, job: Job, unhandled?: Readonl
     enqueuedMs,
     dueMs: stage === 'delayed' ? atMs : null,
     endedMs: isFinished(job) ? atMs : null,
-    owner: leases.get(id)?.owner ?? null,
-    isPrefetched: leases.get(id)?.isPrefetched,
+    owner: leases.get(job.number)?.owner ?? null,
+    isPrefetched: leases.get(job.number)?.isPrefetched,
     isStopping: stage === 'stopping',
     timeoutMs: timeoutMs || null,
     isResultDropped,

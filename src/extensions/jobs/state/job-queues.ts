@@ -8,16 +8,14 @@ import { JobChanges } from './job-changes.ts'
 import type { JobCommand, JobQuery, JobReply, QueueState } from './job-commands.ts'
 import { queueDenialReason } from './job-dead-letters.ts'
 import type { Steps } from './job-decision.ts'
-import { enqueueJobs } from './job-enqueue.ts'
 import { groupErrors, scanJobs, showJob } from './job-queries.ts'
 import { jobNotFound, jobRejection, queueNotFound } from './job-rejections.ts'
-import { cancelLeaseTimer } from './leases/attempts.ts'
 import type { QueueMaintenance } from './queue-maintenance.ts'
 import type { QueueMonitor } from './queue-monitor.ts'
 import { type Queue, type QueueStore, queueBytes, type StoredQueue } from './queue-store.ts'
 import { topicEffect } from './topic-effects.ts'
 
-/** Handles the commands and queries with which clients manage queues, and add and inspect jobs. */
+/** Handles the commands and queries with which operators manage and inspect queues and their jobs. */
 export class JobQueues {
   readonly #queues: QueueStore
   readonly #maintenance: QueueMaintenance
@@ -30,7 +28,7 @@ export class JobQueues {
   }
 
   *decide(
-    command: Exclude<JobCommand, { kind: 'poll' | 'withdraw' }>,
+    command: Exclude<JobCommand, { kind: 'enqueue' | 'poll' | 'withdraw' }>,
     requestId: number,
     context: ServiceContext,
   ): Steps {
@@ -58,13 +56,8 @@ export class JobQueues {
           replies: [
             { requestId, reply: { kind: 'queue', state: this.#describe(queue, context), isNew: false } },
           ],
-          timers: [
-            this.#maintenance.stop(command.queue),
-            ...Array.from(queue.leases.keys(), cancelLeaseTimer),
-          ],
+          timers: [this.#maintenance.stop(command.queue)],
         }
-      case 'enqueue':
-        return yield enqueueJobs(this.#queues, queue, command.jobs, requestId, context)
       case 'change-job':
         return yield changeJob(new JobChanges(queue, context), command, requestId)
       case 'change-jobs':

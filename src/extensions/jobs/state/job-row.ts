@@ -68,13 +68,16 @@ export function stageIndex(stage: Stage): number {
 /** A keyed 96-bit hash of a deduplication ID. The first word is never 0. */
 export type DeduplicationHash = readonly [number, number, number]
 
-/** A decoded copy of a job's row. Times are Unix milliseconds. */
+/**
+ * A decoded copy of a job's row. Times are Unix milliseconds. A decision may change its copy, which has no effect until
+ * an event stores it. That is faster than a spread, whose results V8 gives many different shapes.
+ */
 export interface Job {
   /** Unique across all queues, and increasing within a queue. */
   readonly number: number
   /** The random part of the ID. It distinguishes jobs whose number is issued again after a restore. */
   readonly tag: number
-  readonly stage: Stage
+  stage: Stage
   readonly priority: number
   /** The job's name in `JobTable.names`, or 0. */
   readonly nameId: number
@@ -87,32 +90,32 @@ export interface Job {
   /** Whether a debounced job has taken the deduplication ID of this finished job, whose payload is thus outdated. */
   readonly isSuperseded: boolean
   /** Whether the running attempt is the job's last start, whatever happens to the queue's settings meanwhile. */
-  readonly isAtMostOnce: boolean
+  isAtMostOnce: boolean
   /** Whether the worker has renewed the running attempt, and so is known to have received the job. */
-  readonly isReceived: boolean
+  isReceived: boolean
   /** Whether a worker has ever returned the job, which leaves no attempt in its history. */
   readonly isReleased: boolean
   /** A keyed 40-bit hash of the job's group, or 0 if it has none. */
   readonly group: number
   /** The job's own timeout per attempt, or 0. */
   readonly timeoutMs: number
-  readonly attempt: number
+  attempt: number
   /** The number of lost leases that used no attempt. */
   readonly stallCount: number
   /** The sequence number of the running or next attempt in the job's history. See `nextSequence`. */
-  readonly sequence: number
+  sequence: number
   readonly enqueuedMs: number
   /** When an unfinished job is or was due, or when a finished job ended. */
-  readonly atMs: number
+  atMs: number
   /** The full duration of the latest delay. It bounds the wait after a clock has stepped back. */
   readonly delayMs: number
   readonly payloadOffset: number
-  readonly payloadBytes: number
+  payloadBytes: number
   /** Whether the job completed with a result that could not be stored. */
-  readonly isResultDropped: boolean
+  isResultDropped: boolean
   /** The token of the last accepted `complete` or `fail`, or 0. */
-  readonly reportedToken: number
-  readonly hash: DeduplicationHash | null
+  reportedToken: number
+  hash: DeduplicationHash | null
 }
 
 /**

@@ -10,14 +10,16 @@ import { JobChanges } from './job-changes.ts'
 import type { JobTimer } from './job-commands.ts'
 import { writeDeadLetters } from './job-dead-letters.ts'
 import type { JobDecision, Steps } from './job-decision.ts'
-import { timeoutMsOf } from './job-leases.ts'
-import { availableIn, isFinished, isRunning, type Job, jobIdOf, STATE_OF_STAGE } from './job-row.ts'
-import { BLOCKED_RETRY_MS } from './leases/attempts.ts'
-import type { LeaseIndex } from './leases/lease-index.ts'
+import { interrupt, restartLease } from './job-leases.ts'
+import { availableIn, isFinished, isRunning, type Job, STATE_OF_STAGE } from './job-row.ts'
+import { BLOCKED_RETRY_MS, type Interruption } from './leases/attempts.ts'
+import type { Lease } from './leases/lease-index.ts'
 import { jobEvents, type Queue, type QueueStore } from './queue-store.ts'
 
 /** The time between sweeps of a queue that has leases. A sweep that is this much late indicates an outage. */
-export const LEASE_WATCH_MS = 1_000
+const LEASE_WATCH_MS = 1_000
+/** How long after an outage a worker gets to send the reports that it could not deliver. */
+const RECONNECT_MS_MAX = 10_000
 /** The maximum number of jobs that one step visits, which takes about a millisecond. */
 const STEP_JOBS_MAX = 250
 /** The longest time between sweeps of a queue that waits for a time. It limits the effect of a clock step. */
@@ -50,42 +52,49 @@ interface QueueTimers {
 }
 
 /**
- * Does the background work of job queues in bounded steps: delays, dependencies, retention, dead letters, and
+ * Does the background work of job queues in bounded steps: delays, leases, dependencies, retention, dead letters, and
  * recovery from a failover or a clock step. Jobs need no timers of their own, because the stages that end at a
  * time are sorted by it. Waiting jobs are not: they are sorted by group, name and priority first.
  */
 export class QueueMaintenance {
   readonly #queues: QueueStore
   readonly #wallTimers: NamedTimers
-  readonly #index: LeaseIndex
   readonly #timers = new Map<string, QueueTimers>()
 
-  constructor(queues: QueueStore, wallTimers: NamedTimers, index: LeaseIndex) {
+  constructor(queues: QueueStore, wallTimers: NamedTimers) {
     this.#queues = queues
     this.#wallTimers = wallTimers
-    this.#index = index
   }
 
   /** Returns the timers that start the recovery of each queue on a new leader. */
   resume({ monotonicMs }: ServiceContext): JobTimer[] {
-    const recoveries = Array.from(this.#queues.from(), (queue) => {
-      this.#timersOf(queue.stored.name).outage = { endMs: monotonicMs, token: this.#index.lastToken }
+    return Array.from(this.#queues.from(), (queue) => {
+      this.#timersOf(queue.stored.name).outage = {
+        endMs: monotonicMs,
+        token: this.#queues.leaseIndex.lastToken,
+      }
       return recoveryTimer(queue, 0)
     })
-    return recoveries
   }
 
   /** Detects that this broker was frozen or could not write. Call it before each command for a queue. */
   detectOutage(name: string, { monotonicMs }: ServiceContext): void {
     const timers = this.#timers.get(name)
     if (timers !== undefined && monotonicMs > timers.sweepAtMs + LEASE_WATCH_MS)
-      timers.outage = { endMs: monotonicMs, token: this.#index.lastToken }
+      timers.outage = { endMs: monotonicMs, token: this.#queues.leaseIndex.lastToken }
   }
 
-  /** Returns the monotonic time at which the last outage ended, or null if the lease `token` is newer. */
-  outageEndMs(name: string, token: number): number | null {
-    const outage = this.#timers.get(name)?.outage
-    return outage !== undefined && token <= outage.token ? outage.endMs : null
+  /** Returns why a lease was lost. One that outlives the first after an outage was renewed by a worker that had recovered. */
+  lossOf(name: string, lease: Lease, { monotonicMs }: ServiceContext): Interruption {
+    return monotonicMs <= this.#reconnectEndMs(name, lease) + lease.leaseMs ? 'outage' : 'stall'
+  }
+
+  /** Returns the monotonic time until which a worker may still send what it could not during an outage. */
+  #reconnectEndMs(name: string, { token, leaseMs }: Lease): number {
+    const { outage } = this.#timersOf(name)
+    return token <= outage.token
+      ? outage.endMs + Math.min(leaseMs, RECONNECT_MS_MAX)
+      : Number.NEGATIVE_INFINITY
   }
 
   /** Discards the timers of a queue that is being deleted. */
@@ -95,18 +104,44 @@ export class QueueMaintenance {
     return { key: `sweep ${name}`, delayMs: null }
   }
 
-  /** Records that a queue's sweep timer has fired, so that the next sweep sets it again. */
-  onSweepTimer(name: string): void {
+  /** Handles a queue's sweep timer, which the next sweep sets again. */
+  onSweepTimer(name: string, context: ServiceContext): JobDecision {
     const timers = this.#timersOf(name)
     timers.sweepAtMs = Number.POSITIVE_INFINITY
     // Blocked dead letters are tried again. The timer keeps its ID, because a read may be in progress for it.
     if (timers.deadLetterTimerId !== null) this.#wallTimers.reschedule(0, timers.deadLetterTimerId)
+    const queue = this.#queues.get(name)
+    return queue && queue.nextDeadlineMs <= context.monotonicMs
+      ? this.#expireLeases(queue, context)
+      : NO_CHANGE
+  }
+
+  /**
+   * Ends the attempts whose deadline has passed, unless their workers have had no time to report since an outage. Most
+   * leases end in time, and `RUNNING_JOBS_MAX` bounds this scan, so it costs less than a timer for each.
+   */
+  #expireLeases(queue: Queue, context: ServiceContext): JobDecision {
+    const { name } = queue.stored
+    const changes = new JobChanges(queue, context)
+    queue.nextDeadlineMs = Number.POSITIVE_INFINITY
+    for (const [number, deadline] of queue.deadlines) {
+      if (deadline.atMs <= context.monotonicMs && changes.size < STEP_JOBS_MAX) {
+        const lease = queue.leases.get(number)!
+        deadline.atMs = this.#reconnectEndMs(name, lease)
+        if (deadline.atMs <= context.monotonicMs) {
+          const cause = deadline.isTimeout ? 'timeout' : this.lossOf(name, lease, context)
+          interrupt(changes, changes.get(number)!, lease, cause, context)
+          continue
+        }
+      }
+      queue.nextDeadlineMs = Math.min(queue.nextDeadlineMs, deadline.atMs)
+    }
+    return changes.toDecision()
   }
 
   /** Makes due jobs available, applies retention and sets the queue's timers. Call it after every change. */
-  *sweep(name: string, context: ServiceContext): Steps {
-    const queue = this.#queues.get(name)
-    if (queue === undefined) return
+  *sweep(queue: Queue, context: ServiceContext): Steps {
+    const { name } = queue.stored
     const { jobs, rates, stats } = queue
     const timers = this.#timersOf(name)
     stats.firstSeenMs ??= context.monotonicMs
@@ -131,15 +166,16 @@ export class QueueMaintenance {
       timers.deadLetterTimerId ??= this.#wallTimers.add(0, name)
       delayMs = Math.min(delayMs, BLOCKED_RETRY_MS)
     } else this.#cancelDeadLetterTimer(timers)
-    if (queue.leases.size > 0) delayMs = Math.min(delayMs, LEASE_WATCH_MS)
     yield* this.sweepWithin(queue, delayMs, context)
   }
 
-  /** Ensures that a queue is swept, and its work offered to workers, after at most `waitMs`. */
+  /** Ensures that a queue is swept, and its work offered to workers, after at most `waitMs`, and in time for its leases. */
   *sweepWithin(queue: Queue, waitMs: number, { monotonicMs }: ServiceContext): Steps {
     const timers = this.#timersOf(queue.stored.name)
-    const delayMs = Math.min(waitMs, SWEEP_INTERVAL_MS_MAX)
-    if (waitMs === Number.POSITIVE_INFINITY || monotonicMs + delayMs >= timers.sweepAtMs) return
+    const deadlineMs = Math.max(0, Math.ceil(queue.nextDeadlineMs - monotonicMs))
+    const neededMs = queue.leases.size > 0 ? Math.min(waitMs, deadlineMs, LEASE_WATCH_MS) : waitMs
+    const delayMs = Math.min(neededMs, SWEEP_INTERVAL_MS_MAX)
+    if (neededMs === Number.POSITIVE_INFINITY || monotonicMs + delayMs >= timers.sweepAtMs) return
     timers.sweepAtMs = monotonicMs + delayMs
     yield { events: [], timers: [sweepTimer(queue, delayMs)] }
   }
@@ -155,16 +191,13 @@ export class QueueMaintenance {
    * Visits the next jobs with a number above `after`. Restarts their leases, and corrects times that a clock
    * set while it was ahead.
    */
-  recover(name: string, after: number, { wallMs, monotonicMs }: ServiceContext): JobDecision {
+  recover(name: string, after: number, context: ServiceContext): JobDecision {
     const queue = this.#queues.get(name)
     if (queue === undefined) return NO_CHANGE
     const jobs = queue.jobs.after(after, STEP_JOBS_MAX)
-    const timers = jobs.filter(isRunning).map((job) => {
-      const id = jobIdOf(job)
-      return this.#index.timer(name, id, queue.leases.get(id)!, timeoutMsOf(queue, job), monotonicMs)
-    })
-    if (jobs.length === STEP_JOBS_MAX) timers.push(recoveryTimer(queue, jobs.at(-1)!.number))
-    const corrected = jobs.flatMap((job) => clampTimes(job, wallMs) ?? [])
+    for (const job of jobs.filter(isRunning)) restartLease(this.#queues, queue, job, context)
+    const timers = jobs.length === STEP_JOBS_MAX ? [recoveryTimer(queue, jobs.at(-1)!.number)] : []
+    const corrected = jobs.flatMap((job) => clampTimes(job, context.wallMs) ?? [])
     return { events: jobEvents(queue, corrected), timers }
   }
 

@@ -9,11 +9,11 @@ import { StateMap } from '../../../state-machine/state-map.ts'
 import { isSameRate, type QueueSettings, RUNNING_JOBS_MAX } from '../queue-settings.ts'
 import { type AttemptValue, encodeAttemptValues } from './attempt-index.ts'
 import type { JobDependencies } from './dependencies/dependency-index.ts'
-import { decodeJob, encodeJobs, isRunning, type Job, jobIdOf, ROW_BYTES } from './job-row.ts'
+import { decodeJob, encodeJobs, isRunning, type Job, jobIdOf, jobNumberOfId, ROW_BYTES } from './job-row.ts'
 import { JobTable } from './job-table.ts'
 import { jobNumberOfKey } from './job-values.ts'
 import { BusyWorkers } from './leases/busy-workers.ts'
-import type { Lease, LeaseIndex } from './leases/lease-index.ts'
+import type { Deadline, Lease, LeaseIndex } from './leases/lease-index.ts'
 import { WorkerProcesses } from './leases/worker-processes.ts'
 import { RATE_SCOPES, type RateChange, type RateScope, RateUsage } from './limits/rate-usage.ts'
 import { QueueHasher } from './queue-hasher.ts'
@@ -21,7 +21,7 @@ import { QueueStats } from './queue-stats.ts'
 import { rowsOf } from './row-fields.ts'
 import { TEXTS_MAX, type TextDefinition } from './text-table.ts'
 
-/** The additional memory of a running job: its lease and timer. */
+/** The additional memory of a running job: its lease and deadline. */
 export const LEASE_BYTES = 1_500
 /** The estimated memory of an empty queue with its history, excluding strings. */
 const QUEUE_BYTES = 14_000
@@ -68,14 +68,14 @@ export type QueueEvent =
   | { readonly kind: 'job-counters'; readonly range: number; readonly token: number }
 
 /** Replaces whole jobs. A job that is still running keeps its lease, unless `leases` has a new one. */
-interface JobsEvent {
+export interface JobsEvent {
   readonly kind: 'jobs'
   readonly queue: string
   readonly rows: Buffer
   readonly leases?: readonly (readonly [lease: Lease, jobIds: readonly string[]])[]
   /** The changed values of the jobs' attempts. See `AttemptIndex`. */
-  readonly attempts?: Buffer
-  readonly dependencies?: readonly JobDependencies[]
+  attempts?: Buffer
+  dependencies?: readonly JobDependencies[]
 }
 
 /** Defines the numbers by which later rows refer to names and retry policies. */
@@ -97,8 +97,12 @@ export interface Queue {
   readonly stats: QueueStats
   /** The usage of the rate limits that the queue has. It starts again when a limit changes. */
   readonly rates: { [Scope in RateScope]?: RateUsage | undefined }
-  /** The leases of the running jobs, by job ID. */
-  readonly leases: Map<string, Lease>
+  /** The leases of the running jobs, by job number. */
+  readonly leases: Map<number, Lease>
+  /** The deadlines of the running jobs, by job number. A new leader adds them in its recovery. */
+  readonly deadlines: Map<number, Deadline>
+  /** No entry of `deadlines` is before this monotonic time. */
+  nextDeadlineMs: number
   readonly workers: BusyWorkers
   /** Divides the limit on running jobs between the users of the workers. */
   readonly leaseSlots: SlotPool
@@ -126,9 +130,9 @@ export function queueBytes(stored: StoredQueue): number {
 
 /** The in-memory store of job queues. A queue's memory and disk space are charged to its owner. */
 export class QueueStore implements ValueCapability {
+  readonly leaseIndex: LeaseIndex
   reservedBytes = 0
   readonly #memory: PartitionMemory
-  readonly #leaseIndex: LeaseIndex
   readonly #queues = new StateMap<string, Queue>()
   readonly #processes = new WorkerProcesses()
   readonly #names = new SortedStringSet()
@@ -140,7 +144,7 @@ export class QueueStore implements ValueCapability {
     this.#partitionCount = partitionCount
     this.#lastRange = partition
     this.#memory = memory
-    this.#leaseIndex = leaseIndex
+    this.leaseIndex = leaseIndex
   }
 
   get(name: string): Queue | undefined {
@@ -217,7 +221,7 @@ export class QueueStore implements ValueCapability {
     else if (event.kind === 'queue-deleted') this.#delete(event.queue)
     else {
       this.#lastRange = Math.max(this.#lastRange, event.range)
-      this.#leaseIndex.observeToken(event.token)
+      this.leaseIndex.observeToken(event.token)
     }
   }
 
@@ -232,6 +236,8 @@ export class QueueStore implements ValueCapability {
         stats: new QueueStats(),
         rates: {},
         leases: new Map(),
+        deadlines: new Map(),
+        nextDeadlineMs: Number.POSITIVE_INFINITY,
         workers: new BusyWorkers(this.#processes),
         leaseSlots,
         ranges: new Map(),
@@ -257,7 +263,7 @@ export class QueueStore implements ValueCapability {
     const queue = this.get(name)
     if (queue === undefined) return
     this.#charge(queue, -1)
-    for (const id of queue.leases.keys()) this.#removeLease(queue, id)
+    for (const number of queue.leases.keys()) this.#removeLease(queue, number)
     for (const range of queue.ranges.keys()) this.#queueOfRange.delete(range)
     this.#queues.delete(name)
     this.#names.delete(name)
@@ -287,9 +293,9 @@ export class QueueStore implements ValueCapability {
     for (let at = 0; at < encoded.length; at += ROW_BYTES) jobs.push(decodeJob(rows, at))
     // The counters also advance for an unknown queue, which may be deleted before a checkpoint reaches it.
     for (const { number } of jobs) this.#lastRange = Math.max(this.#lastRange, rangeOf(number))
-    for (const [{ token }] of leases) this.#leaseIndex.observeToken(token)
+    for (const [{ token }] of leases) this.leaseIndex.observeToken(token)
     this.#change(name, (queue) => {
-      for (const [lease, ids] of leases) for (const id of ids) this.#setLease(queue, id, lease)
+      for (const [lease, ids] of leases) for (const id of ids) this.#setLease(queue, jobNumberOfId(id), lease)
       if (attempts !== undefined) queue.jobs.attempts.apply(attempts)
       for (const entry of dependencies) queue.jobs.dependencies.set(entry)
       for (let index = 0; index < jobs.length; index++)
@@ -307,35 +313,36 @@ export class QueueStore implements ValueCapability {
       else this.#queueOfRange.delete(range)
     }
     if (isRunning(job)) {
-      if (!queue.leases.has(jobIdOf(job))) this.#setLease(queue, jobIdOf(job), LOST_LEASE)
-    } else if (before !== undefined && isRunning(before)) this.#removeLease(queue, jobIdOf(job))
+      if (!queue.leases.has(job.number)) this.#setLease(queue, job.number, LOST_LEASE)
+    } else if (before !== undefined && isRunning(before)) this.#removeLease(queue, job.number)
   }
 
-  #setLease(queue: Queue, id: string, lease: Lease): void {
-    const before = queue.leases.get(id)
+  #setLease(queue: Queue, number: number, lease: Lease): void {
+    const before = queue.leases.get(number)
     // The start of a prefetched job changes its lease, but not its worker.
-    if (before?.token === lease.token) this.#leaseIndex.remove(id, before)
+    if (before?.token === lease.token) this.leaseIndex.remove(number, before)
     else {
-      this.#removeLease(queue, id)
+      this.#removeLease(queue, number)
       queue.workers.add(lease)
       queue.leaseSlots.of(lease.user).add(1)
     }
-    queue.leases.set(id, lease)
-    this.#leaseIndex.add(id, lease)
+    queue.leases.set(number, lease)
+    this.leaseIndex.add(number, lease)
   }
 
-  #removeLease(queue: Queue, id: string): void {
-    const lease = queue.leases.get(id)
+  #removeLease(queue: Queue, number: number): void {
+    const lease = queue.leases.get(number)
     if (lease === undefined) return
-    queue.leases.delete(id)
+    queue.leases.delete(number)
+    queue.deadlines.delete(number)
     queue.workers.remove(lease)
     queue.leaseSlots.of(lease.user).add(-1)
-    this.#leaseIndex.remove(id, lease)
+    this.leaseIndex.remove(number, lease)
   }
 
   // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: listed in complexity-exemptions.ts
   *checkpoint(): Generator<QueueEvent, void, undefined> {
-    yield { kind: 'job-counters', range: this.#lastRange, token: this.#leaseIndex.lastToken }
+    yield { kind: 'job-counters', range: this.#lastRange, token: this.leaseIndex.lastToken }
     for (const [name, queue] of this.#queues.checkpointEntries()) {
       // Later jobs follow the queue's event in the log.
       const lastNumber = queue.lastNumber || (this.#lastRange + 1) * RANGE_SIZE
@@ -376,8 +383,9 @@ function checkpointEvent(queue: Queue, candidates: readonly Job[]): JobsEvent {
     dependencyCount += numbers.length
     if (attempts.length + dependencyCount > CHECKPOINT_EVENT_DETAILS) break
   }
-  const leases = groupBy(jobs.filter(isRunning).map(jobIdOf), (id) => queue.leases.get(id)!)
-  const details = { leases: [...leases], attempts: encodeAttemptValues(attempts), dependencies }
+  const running = groupBy(jobs.filter(isRunning), ({ number }) => queue.leases.get(number)!)
+  const leases = Array.from(running, ([lease, held]) => [lease, held.map(jobIdOf)] as const)
+  const details = { leases, attempts: encodeAttemptValues(attempts), dependencies }
   return { kind: 'jobs', queue: queue.stored.name, rows: encodeJobs(jobs), ...details }
 }
 

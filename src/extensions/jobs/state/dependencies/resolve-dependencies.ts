@@ -80,5 +80,6 @@ function unblock(job: Job, dependencies: readonly number[], changes: JobChanges)
   if (state !== 'failed' && state !== 'cancelled') return
   const errorType = state === 'failed' ? 'DependencyFailed' : 'DependencyCancelled'
   const error = `the job did not start, because ${reason}`
-  changes.finish(changes.addRecord(job, undefined, state, { error, errorType }), state)
+  changes.addRecord(job, undefined, state, { error, errorType })
+  changes.finish(job, state)
 }

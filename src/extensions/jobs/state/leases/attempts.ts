@@ -1,6 +1,6 @@
 import { backoffMs } from '../../../../base/backoff.ts'
 import type { QueueSettings } from '../../queue-settings.ts'
-import type { DispatchCommand, JobReport, JobTimer, ReportStatus } from '../job-commands.ts'
+import type { JobReport, ReportStatus } from '../job-commands.ts'
 import type { AttemptError } from '../job-values.ts'
 
 const DEFAULT_ATTEMPTS = 3
@@ -85,18 +85,4 @@ export function repeatedReportStatus(
 ): ReportStatus {
   const isRepeated = action === 'renew' ? isAtMostOnce : action === (isCompleted ? 'complete' : 'fail')
   return token === reportedToken && isRepeated ? 'ok' : 'lease-lost'
-}
-
-export type ExpireCommand = Extract<DispatchCommand, { kind: 'expire' }>
-
-/**
- * Returns the timer that ends the attempt at a job. Expiries are time-sliced, because all leases
- * of a crashed worker expire together.
- */
-export function expiryTimer(command: ExpireCommand, delayMs: number): JobTimer {
-  return { key: `lease ${command.id}`, delayMs, queue: `leases ${command.queue}`, command }
-}
-
-export function cancelLeaseTimer(id: string): JobTimer {
-  return { key: `lease ${id}`, delayMs: null }
 }

@@ -1,6 +1,4 @@
 import { getOrCreate } from '../../../../base/collections.ts'
-import type { JobTimer } from '../job-commands.ts'
-import { expiryTimer } from './attempts.ts'
 
 /** The time that a worker gets to report a timeout itself, with the handler's stack and last log lines. */
 const TIMEOUT_GRACE_MS = 2_000
@@ -33,10 +31,18 @@ export function startedLease({ isPrefetched: _, ...lease }: Lease, id: string, s
   return { ...lease, startedMs, request: `start ${id}` }
 }
 
+/** When an attempt ends unless its lease is renewed. Only the leader has it. */
+export interface Deadline {
+  /** A monotonic time. */
+  atMs: number
+  /** Whether the attempt then times out. Otherwise its lease expires. */
+  readonly isTimeout: boolean
+}
+
 /** The live leases that one request took. */
 interface Grant {
-  /** The token of each lease, by job ID. */
-  readonly tokens: Map<string, number>
+  /** The numbers of the leased jobs. */
+  readonly jobs: Set<number>
   /** The ID by which the request can be withdrawn, until the worker may have received the leases. */
   takeId: string | null
   /** The monotonic time from which this leader counts the timeouts of the attempts. */
@@ -62,43 +68,41 @@ export class LeaseIndex {
     this.#lastToken = Math.max(this.#lastToken, token)
   }
 
-  add(id: string, { request, token }: Lease): void {
+  add(jobNumber: number, { request }: Lease): void {
     if (request === undefined) return
-    getOrCreate(this.#grants, request, () => ({ tokens: new Map(), takeId: null })).tokens.set(id, token)
+    getOrCreate(this.#grants, request, () => ({ jobs: new Set<number>(), takeId: null })).jobs.add(jobNumber)
   }
 
-  remove(id: string, { request = '' }: Lease): void {
+  remove(jobNumber: number, { request = '' }: Lease): void {
     const grant = this.#grants.get(request)
     if (grant === undefined) return
-    grant.tokens.delete(id)
-    if (grant.tokens.size > 0) return
+    grant.jobs.delete(jobNumber)
+    if (grant.jobs.size > 0) return
     this.confirm(request)
     this.#grants.delete(request)
   }
 
   /**
-   * Returns the timer that ends an attempt when its lease expires or it times out, whichever comes first. A
+   * Returns when an attempt's lease expires or the attempt times out, whichever comes first. A
    * new leader restarts both durations, so no clock step can shorten them.
    */
-  timer(
-    queue: string,
-    id: string,
-    lease: Lease,
-    timeoutMs: number | undefined,
-    monotonicMs: number,
-  ): JobTimer {
-    const { token, leaseMs, request = '' } = lease
+  deadlineOf(lease: Lease, timeoutMs: number | undefined, monotonicMs: number): Deadline {
+    const { leaseMs, request = '' } = lease
     const grant = this.#grants.get(request) ?? { startMs: monotonicMs }
     grant.startMs ??= monotonicMs
     const limitMs = lease.isPrefetched || timeoutMs === undefined ? Number.POSITIVE_INFINITY : timeoutMs
     const leftMs = grant.startMs + limitMs + TIMEOUT_GRACE_MS - monotonicMs
-    const command = { kind: 'expire', queue, id, token, leaseMs, isTimeout: leftMs <= leaseMs } as const
-    return expiryTimer(command, Math.max(0, Math.min(leaseMs, leftMs)))
+    return { atMs: monotonicMs + Math.min(leaseMs, leftMs), isTimeout: leftMs <= leaseMs }
   }
 
-  /** Returns the IDs of the jobs that a request still holds. */
-  idsOf(request: string): readonly string[] {
-    return [...(this.#grants.get(request)?.tokens.keys() ?? [])]
+  /** Returns whether a request still holds leases. */
+  has(request: string): boolean {
+    return this.#grants.has(request)
+  }
+
+  /** Returns the numbers of the jobs that a request still holds. */
+  jobsOf(request: string): number[] {
+    return [...(this.#grants.get(request)?.jobs ?? [])]
   }
 
   /** Starts the timeouts of the leases that the attempt `takeId` has just taken, and lets it withdraw them. */
@@ -110,16 +114,19 @@ export class LeaseIndex {
     this.#withdrawable.set(takeId, grant)
   }
 
-  /** Prevents the withdrawal of a request's leases, because the worker may be using them. */
-  confirm(request = ''): void {
+  /**
+   * Prevents the withdrawal of a request's leases, because the worker may be using them. If `takeId` repeats the
+   * attempt that took them, it can still withdraw them.
+   */
+  confirm(request = '', takeId?: string): void {
     const grant = this.#grants.get(request)
-    if (grant?.takeId == null) return
+    if (grant?.takeId == null || grant.takeId === takeId) return
     this.#withdrawable.delete(grant.takeId)
     grant.takeId = null
   }
 
-  /** Returns the leases to release if the attempt `takeId` is withdrawn. */
-  withdrawableBy(takeId: string): readonly (readonly [id: string, token: number])[] {
-    return [...(this.#withdrawable.get(takeId)?.tokens ?? [])]
+  /** Returns the numbers of the jobs to release if the attempt `takeId` is withdrawn. */
+  withdrawableBy(takeId: string): number[] {
+    return [...(this.#withdrawable.get(takeId)?.jobs ?? [])]
   }
 }

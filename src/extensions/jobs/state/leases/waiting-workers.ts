@@ -1,7 +1,6 @@
 import { getOrCreate } from '../../../../base/collections.ts'
 import { type PoolLimits, SlotPool } from '../../../../base/memory-pool.ts'
-import { END_OF_ITERATION } from '../../../../state-machine/state-machine.ts'
-import type { JobTimer, ReportStatus, TakeRequest } from '../job-commands.ts'
+import type { ReportStatus, TakeRequest } from '../job-commands.ts'
 import type { HandlerList } from './handler-lists.ts'
 
 /** The maximum number of waiting workers per worker queue. Each user gets a share. */
@@ -28,6 +27,10 @@ export class WaitingWorkers {
 
   constructor(userPercent: PoolLimits['userPercent']) {
     this.#userPercent = userPercent
+  }
+
+  has(queue: string): boolean {
+    return this.#queues.has(queue)
   }
 
   of(queue: string): Iterable<Waiter> {
@@ -61,11 +64,5 @@ export class WaitingWorkers {
     handlers?.release()
     waiting.slots.of(user).add(-1)
     if (waiting.waiters.size === 0) this.#queues.delete(queue)
-  }
-
-  /** Returns a timer that leases work to a queue's waiting workers in a later step, if it has any. */
-  offerTimers(queue: string): JobTimer[] {
-    if (!this.#queues.has(queue)) return []
-    return [{ key: `offer ${queue}`, delayMs: END_OF_ITERATION, command: { kind: 'offer', queue } }]
   }
 }

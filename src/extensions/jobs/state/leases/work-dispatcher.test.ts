@@ -1,10 +1,13 @@
 import { beforeEach, describe, expect, it } from 'vitest'
+import { fakeServiceContext } from '../../../../../test/support/fakes/service-context.ts'
 import {
   counts,
   enqueue,
+  enqueueCommand,
   fixture,
   idsOf,
   many,
+  NOON,
   put,
   queue,
   queueState,
@@ -15,6 +18,8 @@ import {
   take,
   takeCommand,
 } from '../../../../../test/support/fixtures/queue-fixture.ts'
+import { stepsOf } from '../../../../../test/support/fixtures/scheduler-fixture.ts'
+import { END_OF_ITERATION } from '../../../../state-machine/state-machine.ts'
 import type { TakeRequest } from '../job-commands.ts'
 
 beforeEach(() => startQueue())
@@ -82,5 +87,53 @@ describe('a take of 0 jobs', () => {
     fixture.pass(1_000)
     expect(watchers.map((isAvailable) => isAvailable())).toEqual([true, true, true])
     expect(counts().waiting).toBe(1)
+  })
+})
+
+describe('a report with a take that finds no job', () => {
+  function reportAndTake() {
+    enqueue({})
+    const reports = take().map(({ id, token }) => ({ id, token, action: 'complete' as const }))
+    return { ...takeCommand(), reports }
+  }
+
+  it('gets the job of an enqueue in the same event loop iteration', () => {
+    const context = fakeServiceContext(NOON)
+    const reported = stepsOf(fixture.jobs.machine, reportAndTake(), context)
+    expect(reported.flatMap(({ replies = [] }) => replies)).toEqual([])
+    expect(reported.at(-1)!.timers).toMatchObject([{ delayMs: END_OF_ITERATION }])
+    const enqueued = stepsOf(fixture.jobs.machine, enqueueCommand({}), context)
+    expect(enqueued.flatMap(({ replies = [] }) => replies)).toMatchObject([
+      { reply: { kind: 'enqueued' } },
+      { reply: { statuses: ['ok'], jobs: [{ attempt: 1 }] } },
+    ])
+  })
+
+  it('ends with that iteration', () => {
+    expect(fixture.execute(reportAndTake())).toEqual({ kind: 'polled', statuses: ['ok'], jobs: [] })
+    enqueue({})
+    expect(counts()).toMatchObject({ waiting: 1, running: 0 })
+  })
+})
+
+describe.each([
+  ['large', many(2, { payload: `"${'x'.repeat(20_000)}"` })],
+  ['many', many(200)],
+])('a long poll that finds %s jobs', (_what, jobs) => {
+  const request = { id: 'first', retryId: 'r' }
+  const longPoll = () => fixture.execute(takeCommand({ ...request, waitMs: 10_000 }))
+
+  it('gets them only from a take without a wait, and can still withdraw them', () => {
+    const ids = enqueue(...jobs)
+    expect([longPoll(), longPoll()]).toMatchObject(many(2).map(() => ({ jobs: [], isWithheld: true })))
+    expect(idsOf(take(request))).toEqual(ids)
+    fixture.execute({ kind: 'withdraw', queue, takeId: request.id })
+    expect(counts()).toMatchObject({ waiting: ids.length, running: 0 })
+  })
+
+  it('gets them at once while an older broker may have sent it', () => {
+    fixture.context = { featureLevel: 1 }
+    const ids = enqueue(...jobs)
+    expect(idsOf(replyOf('polled', longPoll()).jobs)).toEqual(ids)
   })
 })

@@ -4,7 +4,6 @@ import {
   type ServiceContext,
   timerOnly,
 } from '../../../../state-machine/service/service-machine.ts'
-import { END_OF_ITERATION } from '../../../../state-machine/state-machine.ts'
 import {
   DEADLINE_ERROR,
   hashOfRunKey,
@@ -16,8 +15,8 @@ import {
 import { JobChanges } from '../job-changes.ts'
 import type { DispatchCommand } from '../job-commands.ts'
 import { enqueueJobs } from '../job-enqueue.ts'
-import { exclusiveScheduleOf, isFinished, type Job, jobIdOf } from '../job-row.ts'
-import { cancelLeaseTimer } from '../leases/attempts.ts'
+import { exclusiveScheduleOf, isFinished, type Job } from '../job-row.ts'
+import { offerTimer } from '../leases/work-dispatcher.ts'
 import type { QueueMonitor } from '../queue-monitor.ts'
 import type { Queue, QueueEvent, QueueStore } from '../queue-store.ts'
 import { jobStatus } from './run-reports.ts'
@@ -61,11 +60,7 @@ export function* receiveRunRequests(
       else yield stop(new JobChanges(queue, context), job, kind)
     }
     yield* enqueue(store, queue, batch, context)
-    yield timerOnly({
-      key: `offer ${name}`,
-      delayMs: END_OF_ITERATION,
-      command: { kind: 'offer', queue: name },
-    })
+    yield timerOnly(offerTimer(name))
   }
 }
 
@@ -100,14 +95,14 @@ function* enqueue(
 }
 
 function stop(changes: JobChanges, job: Job, kind: RunStop): Step {
-  const lease = changes.queue.leases.get(jobIdOf(job))
+  const lease = changes.queue.leases.get(job.number)
   if (kind === 'cancel' && lease) changes.set({ ...job, stage: 'stopping' })
-  else {
-    changes.timers.push(cancelLeaseTimer(jobIdOf(job)))
-    const error = { errorType: 'DeadlineExceeded', error: DEADLINE_ERROR }
-    if (kind === 'expire' && job.stage !== 'stopping')
-      changes.finish(changes.addRecord(job, lease, 'failed', error), 'failed')
-    else changes.finish(lease ? changes.addRecord(job, lease, 'cancelled', null) : job, 'cancelled')
+  else if (kind === 'expire' && job.stage !== 'stopping') {
+    changes.addRecord(job, lease, 'failed', { errorType: 'DeadlineExceeded', error: DEADLINE_ERROR })
+    changes.finish(job, 'failed')
+  } else {
+    if (lease) changes.addRecord(job, lease, 'cancelled', null)
+    changes.finish(job, 'cancelled')
   }
   return changes.toDecision()
 }
