@@ -232,6 +232,7 @@ export class OwnerAuthorizer {
   }
 
   readonly clientAccess: ClientAccess = {
+    version: () => this.version,
     audit: (client, { operation, type, name }, isAllowed) => {
       const { audit, counters } = this.#options.security
       counters[isAllowed ? 'allowed' : 'denied']++

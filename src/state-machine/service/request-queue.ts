@@ -72,7 +72,7 @@ interface QueuedRequest {
   readonly respond: (reply: never) => void
 }
 
-/** Requests that run, and get their replies, in order. Only `RequestQueue` uses the fields, except for `chargeTime`. */
+/** Requests that run, and get their replies, in order. Only `RequestQueue` changes the fields, except for `chargeTime`. */
 export class Lane<Request = unknown, Reply = unknown, Origin = RequestOrigin> {
   readonly sender: BatchSender<Request, Reply, Origin>
   /** The name of the lane's `SharedCommand`, if it has one. */

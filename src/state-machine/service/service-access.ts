@@ -45,6 +45,8 @@ export type DefinitionRequest = Pick<HttpRequest, 'principal' | 'clientHost' | '
 
 /** Supports a state machine that authorizes client requests itself, as the Redis keyspace does for scripts. */
 export interface ClientAccess {
+  /** Returns `ServiceAccess.version`. */
+  version(): number
   /** Records the decision on a request in the audit log and the metrics. */
   audit(client: Owner, permission: Permission, isAllowed: boolean): void
   /** Returns whether the ACLs may exclude names from a prefix on which the client is allowed the operation. */
@@ -92,6 +94,7 @@ export const UNRESTRICTED_ACCESS: ServiceAccess = {
   authorize: () => undefined,
   denialOf: () => null,
   clientAccess: {
+    version: () => 0,
     audit() {},
     hasExclusions: () => false,
     hasDenyRule: () => false,

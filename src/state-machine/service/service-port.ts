@@ -237,6 +237,11 @@ export class ServicePort<Command, Reply, Query = never> {
     return access.authorize(request, permissions)
   }
 
+  /** See `ServiceAccess.version`. Undefined while the service is not hosted yet. */
+  get aclVersion(): number | undefined {
+    return this.#dependencies.access?.version
+  }
+
   /** See `ClientAccess.credentialIdOf`. */
   credentialIdOf({ principal }: DefinitionRequest): string | undefined {
     return this.#dependencies.access?.clientAccess.credentialIdOf(principal)

@@ -1,6 +1,8 @@
 import type { Redis } from 'ioredis'
-import { afterAll, beforeAll, expect, it, vi } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { KeyspaceRouter } from '../../../src/extensions/keyspace/router/keyspace-router.ts'
 import { keyspaceService } from '../../../src/extensions/keyspace/service.ts'
+import { RequestRunner } from '../../../src/extensions/keyspace/state/request-runner.ts'
 import { KeyStore } from '../../../src/extensions/keyspace/store/key-store.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'
 import { KEY_COMMANDS } from './endpoints/key-commands.ts'
@@ -137,4 +139,38 @@ it('narrows KEYS to a prefix only if its cost cannot reveal hidden keys', async 
   for (const pattern of ['app:s*', 'app:t*']) await alice.keys(pattern)
   expect(search.mock.calls.flat()).toEqual(['app:', '', '', '', ''])
   search.mockRestore()
+})
+
+it('checks a command once on the leader, and again if the ACLs changed while it waited', async () => {
+  const leaderCheck = vi.spyOn(RequestRunner.prototype, 'denial')
+  onTestFinished(() => void vi.restoreAllMocks())
+  const clients = connectToEach('alice')
+  const counts: number[] = []
+  for (const redis of clients) {
+    leaderCheck.mockClear()
+    await redis.set('write', 1)
+    counts.push(leaderCheck.mock.calls.length)
+  }
+  expect(counts.toSorted()).toEqual([0, 1])
+  const { send } = KeyspaceRouter.prototype
+  vi.spyOn(KeyspaceRouter.prototype, 'send').mockImplementationOnce(async function (
+    this: KeyspaceRouter,
+    turns,
+  ) {
+    const rule = {
+      principal: 'User:alice',
+      operation: 'write',
+      type: 'key',
+      name: 'write',
+      permission: 'deny',
+    }
+    await api.call('POST', '/v1/access/rules', { rules: [rule] })
+    // A transaction is checked when it is queued, without the leader.
+    await probe.call('MULTI')
+    await expect.poll(() => probe.call('SET', 'write', 3).catch(String), WAIT).toContain('NOPERM')
+    return send.call(this, turns)
+  })
+  const held = clients[counts.indexOf(0)]!
+  const probe = connectToEach('alice')[counts.indexOf(0)]!
+  await expect(held.set('write', 2)).rejects.toThrow('NOPERM this user')
 })

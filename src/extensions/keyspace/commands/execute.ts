@@ -7,15 +7,18 @@ const WORK_PER_ITEM = 1 / 8
 const WORK_PER_BYTE = 1 / 1024
 /** A status or error is searched for line breaks. */
 const WORK_PER_LINE_BYTE = 1 / 64
+const NO_DENIALS = { denial: () => undefined }
 
 /**
  * Checks the arity and the ACLs of a command, and runs it. A command that returns an error has changed nothing.
  * If it throws `LimitError`, the caller must roll back the store.
+ * @param isAuthorized True if `checkAccess` has passed for these arguments, with the current ACLs.
  */
 export function execute<Context extends CommandContext>(
   args: Arguments,
   context: Context,
   command: Command<Context> | undefined = findCommand(args[0]!),
+  isAuthorized = false,
 ): Reply {
   let bytes = 0
   for (let index = 0; index < args.length; index++) bytes += args[index]!.length
@@ -23,7 +26,8 @@ export function execute<Context extends CommandContext>(
   if (command === undefined) return { error: `ERR unknown command '${args[0]!.slice(0, 128)}'` }
   try {
     if (!hasValidArity(command, args.length)) throw arityError(command.name)
-    const reply = checkAccess(command, args, context) ?? command.run(args, context)
+    const reply =
+      checkAccess(command, args, isAuthorized ? NO_DENIALS : context) ?? command.run(args, context)
     context.spend(workOf(reply))
     return reply
   } catch (thrown) {

@@ -50,7 +50,7 @@ function leaderCommand(command: Command<never>, sessionOf: SessionOf): RespComma
     usage: syntax,
     summary: 'Works as in Redis, on the replicated keyspace',
     keyPositions: last === 'counted' ? [0, 0, 0] : [keys[0]?.first ?? 0, last, keys[0]?.step ?? 0],
-    // The session and the leader check the ACLs.
+    // The session checks the ACLs.
     requires: 'nothing',
     handle: (call, peer) => sessionOf(peer).run(command, call),
   }

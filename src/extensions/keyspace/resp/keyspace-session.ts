@@ -8,14 +8,12 @@ import type { HubPool } from '../pubsub/hub-pool.ts'
 import { Subscriber } from '../pubsub/subscriber.ts'
 import type { RouterConnection } from '../router/router-connection.ts'
 import { aclNameOf } from '../state/caller.ts'
-import type { Args } from '../state/keyspace-command.ts'
+import { type Args, CHECKED_ARGUMENTS_MAX } from '../state/keyspace-command.ts'
 import { LONG_LENGTH_MIN } from '../state/long-strings.ts'
 import type { SizeLimits } from '../store/limits.ts'
 
 /** Celery stores and publishes a result in one transaction. One repetition of an argument of this size is free. */
 const SHARED_ARGUMENT_BYTES_MIN = 1024 * 1024
-/** The session has no work limit, so it leaves the ACL checks of further arguments to the leader. */
-const CHECKED_ARGUMENTS_MAX = 128
 const QUEUED: Reply = { status: 'QUEUED' }
 const NEVER_QUEUED = new Set(['MULTI', 'EXEC', 'DISCARD', 'WATCH', 'RESET', 'QUIT'])
 const SUBSCRIBER_COMMANDS = new Set([
@@ -189,7 +187,7 @@ export class KeyspaceSession implements RespSession {
     return null
   }
 
-  /** The leader checks the ACLs too. This check audits allowed commands, and fails MULTI early as in Redis. */
+  /** Audits the command, and fails MULTI early as in Redis. See `Pipeline.aclVersion` for when the leader checks again. */
   #checkAccess(command: Command<never>, args: Args): ErrorReply | null {
     return this.#peer.login.isUnrestricted ? null : this.#authorize(command, args)
   }

@@ -98,7 +98,7 @@ export class KeyspaceRouter implements BatchSender<Request, ByteString, Identity
       )
     }
     return new RouterConnection(
-      queue,
+      this.#port,
       this,
       this.#scripts,
       this.#blocked,
@@ -194,7 +194,8 @@ export class KeyspaceRouter implements BatchSender<Request, ByteString, Identity
 }
 
 function pipelineOf({ origin, requests, isDeferred }: Turn<Request, Identity>): Pipeline {
-  const pipeline = { caller: origin.caller, database: origin.database, isResp3: origin.isResp3, requests }
+  const { caller, database, isResp3, aclVersion } = origin
+  const pipeline = { caller, database, isResp3, aclVersion, requests }
   return isDeferred ? { ...pipeline, isDeferred } : pipeline
 }
 

@@ -10,7 +10,7 @@ import {
 } from '../../../state-machine/service/request-queue.ts'
 import type { BlockedClients } from '../blocking/blocked-clients.ts'
 import { callerOf } from '../state/caller.ts'
-import type { Args, Request, WatchToken } from '../state/keyspace-command.ts'
+import type { Args, KeyspacePort, Request, WatchToken } from '../state/keyspace-command.ts'
 import type { ScriptSources } from './script-sources.ts'
 
 /** Approximates the memory and the forwarding cost of an argument or a scope rule, besides its characters. */
@@ -24,10 +24,13 @@ export interface Identity extends RequestOrigin {
   readonly caller: Owner
   readonly database: number
   readonly isResp3: boolean
+  /** See `Pipeline.aclVersion`. It is read when the connection has no pending request, so it may be older. */
+  aclVersion?: number | undefined
 }
 
 /** One client connection's access to the keyspace. Requests run, and get their replies, in order. */
 export class RouterConnection {
+  readonly #port: KeyspacePort
   readonly #queue: RequestQueue
   readonly #scripts: ScriptSources
   readonly #blocked: BlockedClients
@@ -38,7 +41,7 @@ export class RouterConnection {
   #watch: WatchToken | null = null
 
   constructor(
-    queue: RequestQueue,
+    port: KeyspacePort,
     sender: BatchSender<Request, ByteString, Identity>,
     scripts: ScriptSources,
     blocked: BlockedClients,
@@ -46,7 +49,8 @@ export class RouterConnection {
   ) {
     this.#blocked = blocked
     this.#scripts = scripts
-    this.#queue = queue
+    this.#port = port
+    this.#queue = port.queueOf(0)
     this.#lane = new Lane(sender)
     this.#uniqueId = uniqueId
   }
@@ -62,7 +66,9 @@ export class RouterConnection {
     this.#identity = { user: caller.name, caller, database, isResp3, size, isRevoked: principal.isRevoked }
   }
 
+  /** Runs a command, whose permissions the caller has just checked. */
   command(args: Args, respond: Respond): void {
+    if (this.#lane.size === 0) this.#identity!.aclVersion = this.#port.aclVersion
     this.#add(
       args,
       bytesOf(args),
@@ -72,7 +78,8 @@ export class RouterConnection {
 
   /** Runs a command that may wait. Send no other request before its reply. See `BlockedClients.start`. */
   block(args: Args, respond: Respond): (isGone: boolean) => void {
-    const identity = this.#identity!
+    // The leader checks the permissions each time that the command is tried.
+    const identity = { ...this.#identity!, aclVersion: undefined }
     const submitTo = (
       lane: Lane<Request, ByteString, Identity>,
       as: Identity,

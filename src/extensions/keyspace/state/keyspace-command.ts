@@ -28,6 +28,9 @@ export type Request =
   | { readonly kind: 'watch'; readonly keys: readonly ByteString[]; readonly watch: WatchToken }
   | { readonly kind: 'unwatch'; readonly watch: WatchToken }
 
+/** A client's session has no work limit, so it leaves the ACL checks of further arguments to the leader. */
+export const CHECKED_ARGUMENTS_MAX = 128
+
 /** Consecutive requests of one connection. */
 export interface Pipeline {
   readonly caller: Owner
@@ -35,6 +38,11 @@ export interface Pipeline {
   readonly database: number
   readonly isResp3: boolean
   readonly requests: readonly Request[]
+  /**
+   * The version of this broker's ACLs that has allowed the pipeline's plain commands, unless they have more than
+   * `CHECKED_ARGUMENTS_MAX` arguments. It is not forwarded, because the sender's ACLs can be stale.
+   */
+  readonly aclVersion?: number | undefined
   /** Set if the leader has deferred the first request, so that it need not find out again that it is long. */
   readonly isDeferred?: true
 }

@@ -273,13 +273,13 @@ export class KeyspaceMachine
       runner.work >= BATCH_WORK_MAX || replyBytes + this.store.pendingBytes >= BATCH_BYTES_MAX
     this.#serveWaiters(runner)
     this.store.expectLookups(batch.pipelines[0]?.database ?? 0, likelyKeysOf(batch))
-    for (const { caller, database, isResp3, requests, isDeferred } of batch.pipelines) {
+    for (const { caller, database, isResp3, requests, aclVersion, isDeferred } of batch.pipelines) {
       if (isFull()) break
       const startWork = runner.work
       const startBytes = replyBytes + this.store.pendingBytes
       const encoded: ByteString[] = []
       const encode = (reply: Reply) => encodeWithinLimit(reply, isResp3, this.store)
-      runner.setCaller(caller, database)
+      runner.setCaller(caller, database, aclVersion)
       const position = replies.length
       const hasTurn = time.hasTurn(sender, caller.name, runner.nowMs)
       const run = (request: Request) =>

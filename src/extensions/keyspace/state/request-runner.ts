@@ -20,7 +20,7 @@ import type { KeyStore } from '../store/key-store.ts'
 import { checkLimit, KEY_BYTES_MAX } from '../store/limits.ts'
 import { accessCheck, aclNameOf, aclState } from './caller.ts'
 import type { KeyspaceClock } from './keyspace-clock.ts'
-import type { Args, Request, WatchToken } from './keyspace-command.ts'
+import { type Args, CHECKED_ARGUMENTS_MAX, type Request, type WatchToken } from './keyspace-command.ts'
 import type { LeaderTime } from './leader-time.ts'
 import type { Watches } from './watches.ts'
 
@@ -69,6 +69,7 @@ export class RequestRunner implements ScriptContext {
   readonly #clock: KeyspaceClock
   readonly #access: Access
   readonly #aclWork: number
+  readonly #aclVersion: number | undefined
   #caller!: Owner
   #database = 0
   /** Whether ACLs may hide keys within the caller's readable prefixes. Determined on first use. */
@@ -76,6 +77,8 @@ export class RequestRunner implements ScriptContext {
   /** Whether the running command has used the `alter` permission on the cluster. */
   #hasAlteredCluster = false
   #isAllowed: PermissionCheck = () => false
+  /** Whether the caller's session has checked its plain commands against the current ACLs. */
+  #isAuthorized = false
   #checkWork = 0
   #workMax = 0
   #msMax = 0
@@ -94,6 +97,7 @@ export class RequestRunner implements ScriptContext {
     this.#state = state
     this.#clock = clock
     this.#access = access
+    this.#aclVersion = access.clientAccess?.version()
     this.#aclWork = aclState(access) === 'disabled' ? 0 : ACL_CHECK_WORK
   }
 
@@ -101,8 +105,9 @@ export class RequestRunner implements ScriptContext {
     return this.#clock.readUnixUs(this.#state.time.readClockMs() - this.startMs)
   }
 
-  /** Sets the client and the database of the requests that follow. */
-  setCaller(caller: Owner, database: number): void {
+  /** Sets the client and the database of the requests that follow. See `Pipeline.aclVersion`. */
+  setCaller(caller: Owner, database: number, aclVersion?: number): void {
+    this.#isAuthorized = aclVersion !== undefined && aclVersion === this.#aclVersion
     this.#database = database
     this.user = caller.name
     this.#caller = caller
@@ -136,7 +141,9 @@ export class RequestRunner implements ScriptContext {
     store.select(this.#database)
     store.begin(this.user, this.nowMs, this)
     try {
-      const reply = encode(Array.isArray(request) ? this.#execute(request) : this.#runCompound(request))
+      const reply = encode(
+        Array.isArray(request) ? this.#execute(request, this.#isAuthorized) : this.#runCompound(request),
+      )
       store.commit()
       return reply
     } catch (error) {
@@ -239,7 +246,7 @@ export class RequestRunner implements ScriptContext {
     return this.#state.mailboxes.subscriberCounts
   }
 
-  #execute(args: Args): Reply {
+  #execute(args: Args, isAuthorized = false): Reply {
     this.#state.stats.commandCount++
     const name = args[0]!
     if (name !== this.#commandName) {
@@ -247,7 +254,12 @@ export class RequestRunner implements ScriptContext {
       this.#command = findCommand(name) ?? findScriptCommand(name)
     }
     this.#hasAlteredCluster = false
-    const reply = execute<ScriptContext>(args, this, this.#command)
+    const reply = execute<ScriptContext>(
+      args,
+      this,
+      this.#command,
+      isAuthorized && args.length <= CHECKED_ARGUMENTS_MAX,
+    )
     // The client's session audits a direct FLUSHALL, but cannot see one in a script, or what FLUSHDB needs.
     if (this.#hasAlteredCluster && this.#command!.name !== 'flushall')
       this.#audit('alter', 'cluster', '', true)
