@@ -1,4 +1,5 @@
 import { readFile } from 'node:fs/promises'
+import { isBuiltin } from 'node:module'
 import { join } from 'node:path'
 import { type BuildOptions, build, type Plugin, transform } from 'esbuild'
 import { bundledLicenses } from './bundled-licenses.ts'
@@ -34,6 +35,15 @@ const IMPORT_GLOBALS: Plugin = {
   },
 }
 
+/** Gives the built-in modules that ws requires their `node:` prefix, by which `loadBuiltin` replaces the calls. */
+const PREFIX_BUILTINS: Plugin = {
+  name: 'prefix-builtins',
+  setup: (build) =>
+    build.onResolve({ filter: /^\w+$/ }, ({ path }) =>
+      isBuiltin(path) ? { path: `node:${path}`, external: true } : null,
+    ),
+}
+
 /**
  * Bundles the compiled JavaScript SDK, and returns its files by name. On Node.js, the ES module re-exports the
  * CommonJS bundle, so that `import` and `require` share the error classes (ADR 68).
@@ -58,7 +68,9 @@ export async function bundleSdk(root: string): Promise<Map<string, Buffer>> {
       target: 'node20',
       format: 'cjs',
       external: ['@opentelemetry/api'],
-      plugins: [IMPORT_GLOBALS],
+      // The optional native addons of ws.
+      define: { 'process.env.WS_NO_BUFFER_UTIL': '"1"', 'process.env.WS_NO_UTF_8_VALIDATE': '"1"' },
+      plugins: [IMPORT_GLOBALS, PREFIX_BUILTINS],
     }),
   ])
   return new Map([

@@ -452,6 +452,7 @@ export const EDGES: readonly Edge[] = [
     modules: [
       'node:crypto',
       'node:events',
+      'node:net',
       'node:os',
       'node:querystring',
       'node:timers',
@@ -474,14 +475,10 @@ export const EDGES: readonly Edge[] = [
   {
     files: [
       'src/gateway/http/origin-guard.ts',
-      'src/gateway/http/revocation-monitor.ts',
-      'src/gateway/http/http-authentication.ts',
-      'src/gateway/http/fastify-router.ts',
+      'src/gateway/http/client-connection.ts',
       'src/gateway/http/http-connection.ts',
       'src/gateway/http/http-listener.ts',
-      'src/gateway/http/large-bodies.ts',
       'src/gateway/http/lazy-http-listener.ts',
-      'src/gateway/http/serve-route.ts',
     ],
     modules: ['node:http', 'node:net'],
   },
@@ -490,7 +487,7 @@ export const EDGES: readonly Edge[] = [
       'src/extensions/webhooks/message/headers.ts',
       'src/extensions/webhooks/message/body-formats.ts',
       'src/base/json-syntax.ts',
-      'src/gateway/http/fastify-router.ts',
+      'src/gateway/http/request-body.ts',
       'src/kafka-client/json-record.ts',
     ],
     modules: ['node:buffer'],

@@ -33,25 +33,24 @@ export interface HttpRequest<Path = ParameterValues, Query = ParameterValues, Bo
   /**
    * The Idempotency-Key of a write request. Set only if the client sent one and the route has `isIdempotent`.
    */
-  readonly idempotency?: IdempotencyKey
+  readonly idempotency?: IdempotencyKey | undefined
   /**
    * The lock and fencing token sent with a write request. The write must have no effect if the lock has a
    * newer holder.
    */
-  readonly fence?: Fence
-  /** The user's quotas and share of the event loop. Absent if the route has `isPlain`. */
+  readonly fence?: Fence | undefined
+  /** The user's quotas and share of the event loop. */
   readonly traffic?: UserTraffic
   /**
-   * Resolves when the streamed response data is no longer buffered, or the client has disconnected. Absent if
-   * the route has `isPlain`.
+   * Resolves when the streamed response data is no longer buffered, or the client has disconnected.
    */
   readonly flushed?: () => Promise<void>
   /**
-   * Waits for the memory of a large response, whose body must then be a Buffer. Absent if the route has `isPlain`.
+   * Waits for the memory of a large response, whose body must then be a Buffer.
    * @throws ProblemError if the wait is too long
    */
   readonly reserveResponse?: (bytes: number) => Promise<void>
-  /** The port that the client connected to. Set only if the route has `isPlain`. */
+  /** The port that the client connected to. */
   readonly localPort?: number | undefined
   /** Fires if the client disconnects before the response is sent. */
   readonly aborted: AbortSignal
@@ -134,7 +133,7 @@ interface HttpRouteSchema {
 /**
  * The access check that runs before a route's handler:
  *
- * - `nothing`: the route is public, even if the listener requires authentication.
+ * - `nothing`: the route is public, even if the listener requires authentication. It must not be added lazily.
  * - `authentication`: any client that the listener admits is served. The handler checks permissions itself.
  * - An operation on the cluster, or on the resource named by the path or query parameter `nameParameter`.
  */
@@ -164,13 +163,8 @@ export interface HttpRoute extends HttpRouteSchema {
    */
   readonly isSelfAuditing?: boolean
   /**
-   * If true, the listener serves the route directly, on a fast path. Only for a GET without query parameters
-   * whose response is not a stream. The only supported path parameter is a final, undecoded `:file`.
-   */
-  readonly isPlain?: boolean
-  /**
-   * If true, a web console request without a session is served as `ANONYMOUS` instead of rejected. Only for
-   * fast-path routes (`isPlain`).
+   * If true, a web console request without a session is served as `ANONYMOUS` instead of rejected. The route
+   * must not be added lazily.
    */
   readonly allowsSignedOut?: boolean
   /**

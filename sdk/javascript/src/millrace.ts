@@ -52,6 +52,7 @@ export class Millrace<Types extends QueueTypes<Types> = UntypedQueues> {
       'retryTimeoutMs',
       'checkTimeoutMs',
       'routing',
+      'webSocket',
     ])
     if (settings.tls) rejectUnknownOptions(settings.tls, ['ca', 'cert', 'key', 'passphrase', 'servername'])
     // Options after a URL would be taken for the runtime.

@@ -104,7 +104,6 @@ function metricsRoute(metrics: BrokerMetrics, loopDelay: EventLoopDelayMonitor):
     method: 'GET',
     path: '/metrics',
     requires: { operation: 'describe', type: 'cluster' },
-    isPlain: true,
     operation: 'getMetrics',
     summary: 'Get Prometheus metrics',
     description: 'Returns the current metrics of this broker. In a cluster, scrape every broker.',

@@ -49,7 +49,6 @@ export function routingRoutes(components: () => ServingComponents | null): reado
   return [
     defineRoute('GET', '/v1/routing', {
       requires: 'authentication',
-      isPlain: true,
       operation: 'getRouting',
       summary: 'Get the partition leaders of the services',
       description:
@@ -65,7 +64,6 @@ export function routingRoutes(components: () => ServingComponents | null): reado
     }),
     defineRoute('GET', '/v1/routing/instance', {
       requires: 'nothing',
-      isPlain: true,
       operation: 'getInstance',
       summary: 'Identify the broker process',
       description:

@@ -30,7 +30,7 @@ export class UsageAccount implements UserTraffic {
   readonly memory: ByteAccount
   /** The accounts that `waiting` has returned, by kind. */
   readonly waitingByKind = new Map<string, ByteAccount>()
-  /** See `reserveLargeBody`. */
+  /** See `requireLargeMemory`. */
   readonly largeBodies: ByteBudget
   readonly #endpoint: AccountOwner
   #userQuotas: UserQuotas | null = null

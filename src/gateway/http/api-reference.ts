@@ -41,7 +41,7 @@ const START_SCRIPT = `fetch('openapi.json').then(async (response) => SwaggerUIBu
 }))
 `
 
-const PUBLIC_ROUTE = { method: 'GET', requires: 'nothing', isPlain: true } as const
+const PUBLIC_ROUTE = { method: 'GET', requires: 'nothing' } as const
 
 /** Returns the routes of the interactive API reference at `/docs`: a Swagger UI page and its assets. */
 export function apiReferenceRoutes(): readonly HttpRoute[] {

@@ -34,7 +34,7 @@ const MEDIA_TYPES: Readonly<Record<string, string>> = {
   '.css': 'text/css',
   '.svg': 'image/svg+xml',
 }
-const PUBLIC_ROUTE = { method: 'GET', requires: 'nothing', isUnlisted: true, isPlain: true } as const
+const PUBLIC_ROUTE = { method: 'GET', requires: 'nothing', isUnlisted: true } as const
 
 type ConsoleFile = Readonly<Record<'plain' | 'gzip', HttpResponse>>
 

@@ -103,7 +103,6 @@ export function healthRoutes(health: HealthProbes): readonly HttpRoute[] {
   return [
     defineRoute('GET', '/health/live', {
       requires: 'nothing',
-      isPlain: true,
       operation: 'getLiveness',
       summary: 'Check liveness',
       description:
@@ -114,7 +113,6 @@ export function healthRoutes(health: HealthProbes): readonly HttpRoute[] {
     }),
     defineRoute('GET', '/health/ready', {
       requires: 'nothing',
-      isPlain: true,
       operation: 'getReadiness',
       summary: 'Check readiness',
       description:
@@ -125,7 +123,6 @@ export function healthRoutes(health: HealthProbes): readonly HttpRoute[] {
     }),
     defineRoute('GET', '/health/caught-up', {
       requires: 'nothing',
-      isPlain: true,
       operation: 'getCaughtUp',
       summary: 'Check that replicas have caught up',
       description:

@@ -32,7 +32,6 @@ const ROUTES: readonly HttpRoute[] = [
   {
     method: 'GET',
     path: '/metrics',
-    isPlain: true,
     requires: { operation: 'describe', type: 'cluster' },
     handle: () => jsonResponse(200, { ok: true }),
   },

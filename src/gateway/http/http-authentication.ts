@@ -1,12 +1,7 @@
-import type { IncomingMessage } from 'node:http'
-import type { Socket } from 'node:net'
-import { normalizeAddress } from '../../base/normalize-address.ts'
-import { certificatePrincipal } from '../../base/tls-termination-types.ts'
 import type { HttpResponse } from '../../endpoint/http-route.ts'
-import { ANONYMOUS, type Principal } from '../../model/security/access-control.ts'
 import { authenticateHeader } from '../../model/security/authorization-header.ts'
 import type { ListenerAuth } from '../../model/security/permissions.ts'
-import type { ClientSlot } from '../admission/client-slot.ts'
+import type { Exchange } from './exchange.ts'
 import { gatewayProblemResponse } from './problem.ts'
 
 /** The WWW-Authenticate header. Browsers that support both schemes use the first. */
@@ -28,74 +23,43 @@ const INVALID_LINK = {
 }
 
 /**
- * Authenticates HTTP clients, either per request by the Authorization header or a session cookie, or per
- * connection by a TLS client certificate.
+ * Authenticates a request before its body is read, by its Authorization header or a session cookie, and sets its
+ * principal. Resolves to an error response, or to null on success. The listener must have an authenticator.
  */
-export class HttpAuthentication {
-  readonly security: ListenerAuth
-  readonly #principals = new WeakMap<IncomingMessage | Socket, Principal>()
-  readonly #isPortal: boolean
-
-  constructor(security: ListenerAuth, isPortal = false) {
-    this.#isPortal = isPortal
-    this.security = security
+export async function authenticate(
+  exchange: Exchange,
+  { security, isPortal = false }: { readonly security: ListenerAuth; readonly isPortal?: boolean },
+  allowsSignedOut = false,
+): Promise<HttpResponse | null> {
+  const { headers } = exchange
+  const { slot } = exchange.connection
+  if (headers['authorization'] === undefined && CONSOLE_HEADER in headers && !isPortal)
+    return authenticateSession(exchange, security, allowsSignedOut)
+  const login = authenticateHeader(headers['authorization'], security.authenticator!, slot.host)
+  const user = await slot.unlessClosed(login)
+  if (typeof user !== 'object') {
+    if (isPortal) return INVALID_LINK
+    return user === 'missing'
+      ? unauthorizedResponse(CREDENTIALS_REQUIRED, headers)
+      : invalidCredentialsResponse(headers)
   }
+  exchange.principal = user
+  return null
+}
 
-  /** Associates a connection with the user named in its client certificate. */
-  setCertificateUser(socket: Socket, user: string): void {
-    this.#principals.set(socket, certificatePrincipal(user, socket))
-  }
-
-  /**
-   * Authenticates a request before its body is read. Resolves to a 401 response, or to null on success.
-   * Returns null synchronously if the listener has no authenticator.
-   */
-  authenticate(
-    request: IncomingMessage,
-    slot: ClientSlot,
-    allowsSignedOut = false,
-  ): null | Promise<HttpResponse | null> {
-    const { authenticator } = this.security
-    if (authenticator === null) return null
-    const { headers } = request
-    if (headers.authorization === undefined && CONSOLE_HEADER in headers && !this.#isPortal)
-      return this.#authenticateSession(request, allowsSignedOut)
-    const clientHost = normalizeAddress(request.socket.remoteAddress)
-    return slot
-      .unlessClosed(authenticateHeader(headers.authorization, authenticator, clientHost))
-      .then((user) => {
-        if (typeof user !== 'object') {
-          if (this.#isPortal) return INVALID_LINK
-          return user === 'missing'
-            ? unauthorizedResponse(CREDENTIALS_REQUIRED, headers)
-            : invalidCredentialsResponse(headers)
-        }
-        this.#principals.set(request, user)
-        return null
-      })
-  }
-
-  async #authenticateSession(
-    request: IncomingMessage,
-    allowsSignedOut: boolean,
-  ): Promise<HttpResponse | null> {
-    const { headers, method } = request
-    const user = (await this.security.verifySession?.(headers.cookie ?? '')) ?? null
-    if (user === null) return allowsSignedOut ? null : unauthorizedResponse(SESSION_REQUIRED, headers)
-    // `OriginGuard` has already rejected every foreign origin.
-    if (headers.origin === undefined && method !== 'GET' && method !== 'HEAD')
-      return gatewayProblemResponse(
-        'cross-origin',
-        'a change with a session cookie requires the Origin header',
-      )
-    this.#principals.set(request, user)
-    return null
-  }
-
-  /** Returns the principal of a request that passed `authenticate`. */
-  principalOf(request: IncomingMessage): Principal {
-    return this.#principals.get(request) ?? this.#principals.get(request.socket) ?? ANONYMOUS
-  }
+async function authenticateSession(
+  exchange: Exchange,
+  security: ListenerAuth,
+  allowsSignedOut: boolean,
+): Promise<HttpResponse | null> {
+  const { headers, method } = exchange
+  const user = (await security.verifySession?.(headers['cookie'] ?? '')) ?? null
+  if (user === null) return allowsSignedOut ? null : unauthorizedResponse(SESSION_REQUIRED, headers)
+  // `OriginGuard` has already rejected every foreign origin.
+  if (headers['origin'] === undefined && method !== 'GET' && method !== 'HEAD')
+    return gatewayProblemResponse('cross-origin', 'a change with a session cookie requires the Origin header')
+  exchange.principal = user
+  return null
 }
 
 /** Returns the 401 response for credentials that are invalid, expired or revoked. */

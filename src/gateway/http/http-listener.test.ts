@@ -21,7 +21,7 @@ afterEach(async () => {
 
 const { logger, lines } = recordingLogger('debug')
 
-const PLAIN = { method: 'GET', isPlain: true, handle: () => jsonResponse(200, { ok: true }) } as const
+const PLAIN = { method: 'GET', handle: () => jsonResponse(200, { ok: true }) } as const
 const ROUTES: readonly HttpRoute[] = [
   { ...PLAIN, path: '/metrics', requires: { operation: 'describe', type: 'cluster' } },
   { ...PLAIN, path: '/health', requires: 'nothing' },

@@ -1,31 +1,32 @@
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
+import { createServer, type Server } from 'node:http'
 import type { Server as NetServer, Socket } from 'node:net'
 import { boundPort } from '../../base/node-network.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
 import { registerServer } from '../../base/socket-hand-off.ts'
-import { ProblemError } from '../../endpoint/http-problem.ts'
-import type { HttpResponse, HttpRoute } from '../../endpoint/http-route.ts'
+import { certificatePrincipal } from '../../base/tls-termination-types.ts'
+import type { HttpResponse } from '../../endpoint/http-route.ts'
 import { ANONYMOUS } from '../../model/security/access-control.ts'
-import { createPermissionCheck, createVisibilityCheck } from '../../model/security/permissions.ts'
 import { DEFAULT_ADMISSION_LIMITS, LISTEN_BACKLOG } from '../admission/admission-control.ts'
-import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
+import type { ClientSlot } from '../admission/client-slot.ts'
 import { Endpoint, type SocketListenerOptions } from '../admission/endpoint.ts'
 import { HttpRequestStats } from '../admission/http-request-stats.ts'
-import type { FastifyRouter } from './fastify-router.ts'
-import { HttpAuthentication } from './http-authentication.ts'
-import { HttpConnection, type HttpExchange } from './http-connection.ts'
+import { type ClientConnection, type ConnectionOwner, KEEP_ALIVE_MS } from './client-connection.ts'
+import type { Exchange } from './exchange.ts'
+import { authenticate } from './http-authentication.ts'
+import { HttpConnection, HttpExchange } from './http-connection.ts'
 import type { HttpRoutes } from './http-routes.ts'
-import { loadRouter } from './load-router.ts'
 import { OriginGuard } from './origin-guard.ts'
 import { gatewayProblemResponse, limitReachedResponse } from './problem.ts'
+import { loadCompiler } from './request-validation.ts'
 import { RevocationMonitor } from './revocation-monitor.ts'
-import { internalErrorResponse, sendResponse, serveRoute } from './serve-route.ts'
+import { type RouteMatch, RouteTable } from './route-table.ts'
+import { errorResponse, serveRoute } from './serve-route.ts'
 
 export interface HttpListenerOptions extends SocketListenerOptions {
   /** The routes to serve. They must be registered before the listener opens. */
   readonly routes: HttpRoutes
   /**
-   * Whether to load Fastify while the listener opens. Otherwise the first request that needs it triggers the
+   * Whether to load all routes while the listener opens. Otherwise the first request that needs one triggers the
    * load, and waits for it.
    */
   readonly isRouterPreloaded: boolean
@@ -49,38 +50,32 @@ export interface HttpListenerOptions extends SocketListenerOptions {
   readonly stats?: HttpRequestStats
 }
 
-const KEEP_ALIVE_MS = 75_000
-/** An idle connection stays open a little longer than advertised, so that the client closes it first. */
-const KEEP_ALIVE_MARGIN_MS = 1_000
 const TIMEOUT_CHECK_MS_MAX = 1000
+/** The path at which a client opens a `SocketConnection`. */
+const SOCKET_PATH = '/v1/socket'
 
 /**
- * The HTTP server of a broker. It serves routes under admission control and reports errors as RFC 9457
- * problems. Simple GET routes such as health checks are served directly; all others go through Fastify, which
- * is loaded on demand.
+ * The HTTP server of a broker. It admits connections, checks the origin and the credentials of each request, and
+ * passes it to `serveRoute`. Errors are RFC 9457 problems.
  */
-export class HttpListener {
+export class HttpListener implements ConnectionOwner {
+  readonly stats: HttpRequestStats
+  readonly connections = new Set<ClientConnection>()
   readonly #options: HttpListenerOptions
   readonly #server: Server
-  readonly #directRoutes: ReadonlyMap<string, HttpRoute>
+  readonly #routes: RouteTable
   readonly #endpoint: Endpoint
-  readonly #connections = new Map<Socket, HttpConnection>()
-  /** Node's original 'connection' event handlers, which attach the HTTP parser to a socket. */
-  readonly #connectionHandlers: readonly ((socket: Socket) => void)[]
-  readonly #authentication: HttpAuthentication
+  /** Node's 'connection' event handlers, which attach the HTTP parser to any duplex stream. */
+  readonly #connectionHandlers: readonly ((connection: HttpConnection) => void)[]
   readonly #originGuard: OriginGuard
   readonly #revocationMonitor: RevocationMonitor
-  readonly #stats: HttpRequestStats
-  #router: FastifyRouter | null = null
-  #loading: Promise<FastifyRouter> | null = null
   #isClosing = false
 
   private constructor(options: HttpListenerOptions) {
     this.#options = options
-    this.#stats = options.stats ?? new HttpRequestStats(options.environment)
-    this.#directRoutes = new Map(
-      [...options.routes].filter((route) => route.isPlain).map((route) => [route.path, route]),
-    )
+    this.stats = options.stats ?? new HttpRequestStats(options.environment)
+    this.#routes = new RouteTable(options.routes, options.environment)
+    // The server has no 'upgrade' listener, which would also get the requests in which clients offer HTTP/2.
     this.#server = createServer(
       {
         keepAliveTimeout: KEEP_ALIVE_MS,
@@ -88,8 +83,7 @@ export class HttpListener {
         requestTimeout: options.headerTimeoutMs * 2,
         connectionsCheckingInterval: Math.min(TIMEOUT_CHECK_MS_MAX, options.headerTimeoutMs),
       },
-      (request, response) =>
-        this.#connections.get(request.socket)?.receive(request, response, options.bodyBytesMax),
+      (request, response) => (request.socket as unknown as HttpConnection).receive(request, response),
     )
     const { connectionsMax, admission, isPortal = false } = options
     const limits = admission?.limits ?? DEFAULT_ADMISSION_LIMITS
@@ -101,19 +95,17 @@ export class HttpListener {
       waitingMax,
       waitingPerUserMax: Math.min(limits['http.max.waiting.requests.per.user'], waitingMax),
     })
-    this.#authentication = new HttpAuthentication(options.security, isPortal)
     // A browser sends no credentials for a rebound name, and rejects the broker's certificate for it.
     const isRebindable = options.security.authenticator === null && !options.encryption
     this.#originGuard = new OriginGuard(
       isRebindable ? (options.hostNames ?? []) : ['*'],
       options.publicOrigins,
     )
-    this.#revocationMonitor = new RevocationMonitor(options.environment, this.#authentication, () =>
-      this.#pendingResponses(),
-    )
+    this.#revocationMonitor = new RevocationMonitor(options.environment, () => this.#pendingExchanges())
     this.#server.on('clientError', handleClientError)
-    this.#server.on('timeout', (socket: Socket) => this.#connections.get(socket)?.closeIfIdle())
-    this.#connectionHandlers = this.#server.listeners('connection') as ((socket: Socket) => void)[]
+    this.#connectionHandlers = this.#server.listeners('connection') as ((
+      connection: HttpConnection,
+    ) => void)[]
     const accept = this.#endpoint.errorBoundary.accept((socket: Socket) => this.#accept(socket))
     this.#server.removeAllListeners('connection').on('connection', accept)
   }
@@ -126,8 +118,9 @@ export class HttpListener {
     const listener = new HttpListener(options)
     options.isolation?.onIsolated(() => listener.#releaseConnections())
     try {
+      await listener.#routes.addLoaded()
       await listener.#listen(boundServer)
-      if (options.isRouterPreloaded) await listener.#loadRouter()
+      if (options.isRouterPreloaded) await loadCompiler().then(() => listener.#routes.loadAll())
       return listener
     } catch (error) {
       await listener.close(0)
@@ -168,30 +161,30 @@ export class HttpListener {
   async close(timeoutMs: number): Promise<void> {
     this.#isClosing = true
     this.#options.encryption?.close()
-    const deadline = this.#options.environment.setTimer(timeoutMs, () => this.#server.closeAllConnections())
-    for (const response of this.#pendingResponses()) disableKeepAlive(response)
+    const deadline = this.#options.environment.setTimer(timeoutMs, () => {
+      for (const connection of this.connections) connection.destroy()
+    })
     await new Promise<void>((resolve) => {
       this.#server.close(() => resolve())
-      this.#server.closeIdleConnections()
+      for (const connection of this.connections) connection.closeIfIdle()
     })
     deadline.cancel()
     this.#revocationMonitor.close()
-    await this.#loading?.then(
-      (router) => router.close(),
-      () => {},
-    )
   }
 
-  /** Closes each busy connection after its response. A stream would only go silent, so it is closed at once. */
+  isReleasing(): boolean {
+    return this.#isClosing || this.#options.isolation?.isIsolated === true
+  }
+
+  /** Other connections close after their response. A stream would only go silent, so it is closed at once. */
   #releaseConnections(): void {
-    for (const response of [...this.#pendingResponses()])
-      if (response.headersSent && !response.writableEnded) response.destroy()
-      else disableKeepAlive(response)
+    for (const exchange of [...this.#pendingExchanges()])
+      if (exchange.isStreaming) exchange.connection.destroy()
+      else exchange.endConnection()
   }
 
-  *#pendingResponses(): Generator<ServerResponse, void, undefined> {
-    for (const { pendingExchanges } of this.#connections.values())
-      for (const { response } of pendingExchanges) yield response
+  *#pendingExchanges(): Generator<Exchange, void, undefined> {
+    for (const { exchanges } of this.connections) yield* exchanges
   }
 
   #accept(socket: Socket): void {
@@ -216,153 +209,109 @@ export class HttpListener {
       socket.destroy()
       return
     }
-    if (certificateUser !== null) this.#authentication.setCertificateUser(socket, certificateUser)
-    this.#connections.set(socket, new HttpConnection(socket, slot, this.#stats, this.#start))
-    socket.once('close', () => this.#connections.delete(socket))
-    for (const handler of this.#connectionHandlers) handler.call(this.#server, socket)
-    // Node pauses its parser while responses are backed up, and fails the request with "Parse Error: Paused"
-    // if more input reaches it. With a `data` listener, input passes through the stream, which holds it
-    // during a pause.
-    socket.on('data', () => {})
-    // Node would create a keep-alive timer after each response. With thousands of connections, these timers
-    // live long enough to reach the old generation. One timer per socket is enough, because every read and
-    // write restarts it.
-    socket.setTimeout(KEEP_ALIVE_MS + KEEP_ALIVE_MARGIN_MS)
-    socket.setTimeout = () => socket
+    const principal = certificateUser === null ? ANONYMOUS : certificatePrincipal(certificateUser, socket)
+    const connection = new HttpConnection(socket, slot, principal, this)
+    for (const handler of this.#connectionHandlers) handler.call(this.#server, connection)
+    connection.on('data', connection.collectBody)
   }
 
-  readonly #start = (exchange: HttpExchange): void => {
-    const { connection, request, response } = exchange
-    if (this.#isClosing || this.#options.isolation?.isIsolated) disableKeepAlive(response)
-    const { method } = request
-    const route = method === 'GET' || method === 'HEAD' ? this.#directRouteOf(pathOf(request)) : undefined
-    exchange.route = route ?? null
-    const isPublic = route?.requires === 'nothing'
-    const rejection = isPublic ? null : this.#checkBeforeLogin(request)
-    const login =
-      rejection !== null || isPublic
-        ? null
-        : this.#authentication.authenticate(request, connection.slot, route?.allowsSignedOut)
-    if (login === null) this.#serve(exchange, route, rejection)
+  start(exchange: Exchange): void {
+    const match = this.#routes.find(exchange)
+    // The handshake of a WebSocket has passed the checks for all of its calls.
+    const isChecked = !(exchange instanceof HttpExchange) || match?.route.requires === 'nothing'
+    const rejection = isChecked ? null : this.#checkBeforeLogin(exchange)
+    if (isChecked || rejection !== null || this.#options.security.authenticator === null)
+      this.#serve(exchange, match, rejection)
     else
-      this.#closeOnError(
-        exchange,
-        this.#logIn(exchange, login).then((failure) => this.#serve(exchange, route, failure)),
+      this.#whenSettled(exchange, this.#logIn(exchange as HttpExchange, match), (failure) =>
+        this.#serve(exchange, match, failure),
       )
   }
 
-  #checkBeforeLogin(request: IncomingMessage): HttpResponse | null {
-    if (this.#options.isPortal !== true) return this.#originGuard.check(request.headers)
-    return pathOf(request).startsWith('/api/') ? null : gatewayProblemResponse('not-found', 'no such page')
+  #checkBeforeLogin({ headers, url }: Exchange): HttpResponse | null {
+    if (this.#options.isPortal !== true) return this.#originGuard.check(headers)
+    return url.startsWith('/api/') ? null : gatewayProblemResponse('not-found', 'no such page')
   }
 
-  #closeOnError({ connection }: HttpExchange, work: Promise<void>): void {
-    work.catch((error: unknown) => this.#endpoint.errorBoundary.close(connection.slot, error))
-  }
-
-  #directRouteOf(path: string): HttpRoute | undefined {
-    return (
-      this.#directRoutes.get(path) ?? this.#directRoutes.get(`${path.slice(0, path.lastIndexOf('/'))}/:file`)
-    )
+  /** Continues with the error response of `work`, or with null. Closes the connection if `next` throws. */
+  #whenSettled(
+    { connection, url }: Exchange,
+    work: Promise<HttpResponse | null>,
+    next: (failure: HttpResponse | null) => void,
+  ): void {
+    const { errorBoundary } = this.#endpoint
+    const resume = (failure: HttpResponse | null): void => connection.slot.run(() => next(failure))
+    work.then(resume, (error: unknown) => resume(errorResponse(error, url, errorBoundary)))
   }
 
   /**
-   * Completes authentication and assigns the connection to the user. Resolves to an error response, or to
+   * Authenticates a request and assigns the connection to the user. Resolves to an error response, or to
    * null in a time slice of that user.
    */
-  async #logIn(exchange: HttpExchange, login: Promise<HttpResponse | null>): Promise<HttpResponse | null> {
-    const { request, response, connection, bodyBytes } = exchange
-    try {
-      const rejection = await login
-      if (rejection !== null) return rejection
-    } catch (error) {
-      return error instanceof ProblemError
-        ? error.response
-        : internalErrorResponse(error, request.url ?? '/', this.#endpoint.errorBoundary)
-    }
-    const principal = this.#authentication.principalOf(request)
+  async #logIn(exchange: HttpExchange, match: RouteMatch | null): Promise<HttpResponse | null> {
+    const rejection = await authenticate(exchange, this.#options, match?.route.allowsSignedOut)
+    const { principal, connection, headers } = exchange
     // A signed-out console stays within the limits for unauthenticated connections.
-    if (principal === ANONYMOUS) return null
-    this.#revocationMonitor.scheduleCheck()
-    const authorization = request.headers.authorization ?? principal.session?.id
+    if (rejection !== null || principal === ANONYMOUS) return rejection
+    const authorization = headers['authorization'] ?? principal.session?.id
     if (authorization === connection.authorization) return null
     const limit = this.#endpoint.logIn(connection.slot, principal.name)
     if (limit !== null) {
-      disableKeepAlive(response)
+      exchange.endConnection()
       return limitReachedResponse('too many connections', limit)
     }
     connection.authorization = authorization
-    await connection.slot.account.nextSlice(bodyBytes)
+    await connection.slot.account.nextSlice(exchange.body?.length ?? 0)
     return null
   }
 
-  #serve(exchange: HttpExchange, route: HttpRoute | undefined, rejection: HttpResponse | null): void {
-    const { connection, request, response } = exchange
-    if (request.socket.destroyed) return
-    if (rejection !== null) sendResponse(response, rejection)
-    else if (!connection.reserveBody(exchange))
-      sendResponse(response, limitReachedResponse('too many requests are in progress', MEMORY_LIMIT_NAME))
-    else if (route !== undefined) this.#closeOnError(exchange, this.#serveDirectly(route, request, response))
-    else if (this.#router !== null) this.#router.serve(exchange)
-    else this.#closeOnError(exchange, this.#loadRouterAndServe(exchange))
-    connection.startNext()
-  }
-
-  async #serveDirectly(route: HttpRoute, request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const abortController = new AbortController()
-    response.once('close', () => abortController.abort())
-    const principal = this.#authentication.principalOf(request)
-    const caller = { principal, clientHost: normalizeAddress(request.socket.remoteAddress) }
-    const { authorizer } = this.#options.security
-    const routeRequest = {
-      ...caller,
-      isAllowed: createPermissionCheck(authorizer, caller),
-      isVisible: createVisibilityCheck(authorizer, caller),
-      parameters: route.path.endsWith(':file') ? { file: pathOf(request).split('/').at(-1) } : {},
-      headers: request.headers as Record<string, string>,
-      localPort: request.socket.localPort,
-      query: {},
-      body: undefined,
-      aborted: abortController.signal,
+  #serve(exchange: Exchange, match: RouteMatch | null, rejection: HttpResponse | null): void {
+    const { connection } = exchange
+    if (connection.destroyed) return
+    if (exchange.principal.isRevoked !== undefined) this.#revocationMonitor.scheduleCheck()
+    exchange.route = match?.route ?? null
+    if (rejection !== null) exchange.send(rejection)
+    else if (match !== null) void serveRoute(exchange, match, this.#options)
+    else {
+      this.#whenSettled(exchange, this.#serveUnknownPath(exchange), (failure) =>
+        this.#serve(exchange, this.#routes.find(exchange), failure),
+      )
+      return
     }
-    sendResponse(response, await serveRoute(route, routeRequest, this.#endpoint.errorBoundary))
+    if (connection instanceof HttpConnection) connection.startNext()
   }
 
-  async #loadRouterAndServe(exchange: HttpExchange): Promise<void> {
-    const { request, response } = exchange
-    try {
-      const router = await this.#loadRouter()
-      router.serve(exchange)
-    } catch (error) {
-      sendResponse(response, internalErrorResponse(error, request.url ?? '/', this.#endpoint.errorBoundary))
-    }
+  /** Resolves to an error response, or to null if the request has opened a WebSocket or now has a route. */
+  async #serveUnknownPath(exchange: Exchange): Promise<HttpResponse | null> {
+    if (exchange.url === SOCKET_PATH && exchange instanceof HttpExchange) return this.#upgrade(exchange)
+    await this.#routes.loadAll()
+    if (this.#routes.find(exchange) !== null) return null
+    const hint = this.#options.isPortal ? '' : ': see /docs for the API reference'
+    return this.#routes.missingRouteResponse(exchange.url, hint)
   }
 
-  async #loadRouter(): Promise<FastifyRouter> {
-    this.#loading ??= loadRouter({
-      ...this.#options,
-      errorBoundary: this.#endpoint.errorBoundary,
-      authentication: this.#authentication,
-    })
-    this.#router = await this.#loading
-    return this.#router
+  /** Switches a connection to a WebSocket. Resolves to an error response, or to null on success. */
+  async #upgrade(exchange: HttpExchange): Promise<HttpResponse | null> {
+    const { SocketConnection } = await import('./socket-connection.ts')
+    const { connection, headers, method, declaredBytes } = exchange
+    const isAlone = connection.exchanges.size === 1 && declaredBytes === 0
+    if (method !== 'GET' || headers['upgrade']?.toLowerCase() !== 'websocket' || !isAlone)
+      return gatewayProblemResponse('bad-request', `${SOCKET_PATH} only accepts the handshake of a WebSocket`)
+    if (this.isReleasing())
+      return gatewayProblemResponse(
+        'not-ready',
+        'the broker is shutting down, or is isolated from its cluster',
+      )
+    new SocketConnection(exchange)
+    return null
   }
-}
-
-function pathOf({ url = '/' }: IncomingMessage): string {
-  return url.split('?', 1)[0]!
-}
-
-/** Sets `Connection: close` on the response, unless its headers have already been sent. */
-function disableKeepAlive(response: ServerResponse): void {
-  if (!response.headersSent) response.setHeader('connection', 'close')
 }
 
 /**
  * Responds to malformed HTTP, oversized headers or a request timeout if the socket is still writable, then
  * closes it.
  */
-function handleClientError(error: NodeJS.ErrnoException, socket: Socket): void {
+function handleClientError(error: NodeJS.ErrnoException, socket: HttpConnection): void {
   if (error.code === 'ECONNRESET' || socket.destroyed) return
   const [status, title] =
     error.code === 'ERR_HTTP_REQUEST_TIMEOUT'
@@ -373,6 +322,5 @@ function handleClientError(error: NodeJS.ErrnoException, socket: Socket): void {
   const { body } = gatewayProblemResponse('bad-request', error.message, { title, status })
   const head = `HTTP/1.1 ${status} ${title}\r\ncontent-type: application/problem+json\r\nconnection: close\r\n`
   if (socket.writable)
-    socket.write(`${head}content-length: ${Buffer.byteLength(String(body))}\r\n\r\n${String(body)}`)
-  socket.destroySoon()
+    socket.end(`${head}content-length: ${Buffer.byteLength(String(body))}\r\n\r\n${String(body)}`)
 }

@@ -7,7 +7,8 @@ import type { Steps } from '../../base/time-slice.ts'
 import type { HttpRoute } from '../../endpoint/http-route.ts'
 import { type IdempotencyKey, SLOT_KEY } from '../../endpoint/idempotency-key.ts'
 import type { JsonSchema } from '../../endpoint/json-schemas.ts'
-import { ANONYMOUS, type Principal } from '../../model/security/access-control.ts'
+import { ANONYMOUS } from '../../model/security/access-control.ts'
+import type { Exchange } from './exchange.ts'
 import { httpProblemError } from './problem.ts'
 
 const KEY_PATTERN = /^[\x20-\x7e]{1,255}$/
@@ -22,24 +23,17 @@ export const IDEMPOTENCY_KEY_SCHEMA: JsonSchema = {
     'A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change.',
 }
 
-/** The parts of an HTTP request needed to read its Idempotency-Key and compute its hash. */
-interface KeyedRequest {
-  readonly url: string
-  readonly body: unknown
-  /** See `HttpExchange.rawBody`. */
-  readonly rawBody: Buffer | string | undefined
-  readonly headers: Readonly<Record<string, unknown>>
-}
-
 /**
  * Returns the Idempotency-Key and a hash of the request, which together identify a retry. Returns null if the
  * header is absent or the request is a GET.
+ * @param rawBody see `ParsedBody.raw`
  * @throws ProblemError if the key is malformed or the route does not deduplicate retries
  */
 export function parseIdempotencyKey(
   route: HttpRoute,
-  { url, body, rawBody, headers }: KeyedRequest,
-  principal: Principal,
+  { url, headers, principal }: Pick<Exchange, 'url' | 'headers' | 'principal'>,
+  body: unknown,
+  rawBody: Buffer | string | undefined,
 ): IdempotencyKey | null {
   const key = headers['idempotency-key']
   if (key === undefined || route.method === 'GET') return null

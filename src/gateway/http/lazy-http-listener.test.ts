@@ -13,7 +13,7 @@ afterEach(async () => {
 async function open(port = 0): Promise<LazyHttpListener> {
   const routes = new HttpRoutes()
   const handle = () => jsonResponse(200, { ok: true })
-  routes.add({ method: 'GET', path: '/plain', requires: 'authentication', isPlain: true, handle })
+  routes.add({ method: 'GET', path: '/plain', requires: 'authentication', handle })
   routes.add({ method: 'GET', path: '/other', requires: 'authentication', handle })
   const options = { ...LISTENER_OPTIONS, port, routes }
   const listener = await LazyHttpListener.open(options, (server) => HttpListener.open(options, server))

@@ -50,7 +50,6 @@ export function openApiRoute(routes: HttpRoutes, environment: Environment): Http
     method: 'GET',
     path: '/openapi.json',
     requires: 'nothing',
-    isPlain: true,
     operation: 'getOpenApi',
     summary: 'Get the OpenAPI document',
     description: 'Returns the OpenAPI description of this API. Use it to generate a client.',

@@ -4,6 +4,7 @@ import {
   type ProblemKind,
   type ProblemResponse,
 } from '../../endpoint/http-problem.ts'
+import { MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
 
 /**
  * The gateway's error types. Each name is part of the RFC 9457 `type` URI, which clients use to distinguish
@@ -81,4 +82,10 @@ export function limitReachedResponse(
 export const STILL_STARTING = gatewayProblemResponse(
   'not-ready',
   'the broker is still starting; retry shortly',
+)
+
+/** The response to a request of a user who is at the limit of request memory. */
+export const MEMORY_LIMIT_RESPONSE = limitReachedResponse(
+  'too many requests are in progress',
+  MEMORY_LIMIT_NAME,
 )

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { NO_LISTENER_AUTH } from '../../../test/support/fakes/fake-access-control.ts'
 import { LISTENER_OPTIONS } from '../../../test/support/fixtures/http-listener-options.ts'
 import { deferred, until } from '../../../test/support/runtime/wait.ts'
@@ -13,6 +13,7 @@ import type { Principal } from '../../model/security/access-control.ts'
 import type { ListenerAuth } from '../../model/security/permissions.ts'
 import { AdmissionControl } from '../admission/admission-control.ts'
 import type { UsageAccount } from '../admission/usage-account.ts'
+import { HttpExchange } from './http-connection.ts'
 import { HttpListener } from './http-listener.ts'
 import { HttpRoutes } from './http-routes.ts'
 
@@ -195,15 +196,21 @@ it.each([WITH_LENGTH, CHUNKED])('a pipelined body counts while a login is delaye
   await expect.poll(() => endpoint.memory.usedBytes, { timeout: 10_000 }).toBeGreaterThan(30_000)
 })
 
-it('a small body in tiny pieces counts with the memory of their buffers', async () => {
-  const { send, socket, endpoint } = await connectWithDelayedLogin()
-  send('content-length: 512\r\n\r\n')
-  await until(() => endpoint.memory.usedBytes > 0)
+it('a small body in tiny pieces waits as one buffer while a login is delayed', async () => {
+  const { send, socket, endpoint, login } = await connectWithDelayedLogin()
+  const parsed = vi.spyOn(HttpExchange.prototype, 'collect')
+  onTestFinished(() => parsed.mockRestore())
+  send('content-length: 514\r\n\r\n{}')
+  await until(() => parsed.mock.calls.length > 0)
+  const headBytes = endpoint.memory.usedBytes
   for (let count = 0; count < 512; count++) {
     socket.write(' ')
     await new Promise((resolve) => setImmediate(resolve))
   }
-  expect(endpoint.memory.usedBytes).toBeGreaterThan(50_000)
+  await until(() => endpoint.memory.usedBytes === headBytes + 512)
+  login.resolve({ name: 'ann', scope: null })
+  expect(String(await once(socket, 'data'))).toContain('HTTP/1.1 200')
+  expect(parsed).toHaveBeenCalledTimes(2)
 })
 
 it.each([WITH_LENGTH, CHUNKED])(

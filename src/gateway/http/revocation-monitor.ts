@@ -1,28 +1,21 @@
-import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Environment, Timer } from '../../base/environment.ts'
-import type { HttpAuthentication } from './http-authentication.ts'
+import type { Exchange } from './exchange.ts'
 
 const CHECK_INTERVAL_MS = 1_000
 
 /**
- * Aborts pending and streaming HTTP responses within a second after their credentials become invalid, for
+ * Closes the connections of pending and streaming responses within a second after their credentials become invalid, for
  * example because an API key or token expired or the user was deleted.
  */
 export class RevocationMonitor {
   readonly #environment: Environment
-  readonly #authentication: HttpAuthentication
-  readonly #pendingResponses: () => Iterable<ServerResponse>
+  readonly #pendingExchanges: () => Iterable<Exchange>
   #timer: Timer | null = null
   #isClosed = false
 
-  constructor(
-    environment: Environment,
-    authentication: HttpAuthentication,
-    pendingResponses: () => Iterable<ServerResponse>,
-  ) {
+  constructor(environment: Environment, pendingExchanges: () => Iterable<Exchange>) {
     this.#environment = environment
-    this.#authentication = authentication
-    this.#pendingResponses = pendingResponses
+    this.#pendingExchanges = pendingExchanges
   }
 
   /**
@@ -40,10 +33,10 @@ export class RevocationMonitor {
 
   #check(): void {
     this.#timer = null
-    for (const response of [...this.#pendingResponses()]) {
-      const { isRevoked } = this.#authentication.principalOf(response.req)
-      if (isRevoked === undefined || mayRevokeItself(response.req)) continue
-      if (isRevoked()) response.destroy()
+    for (const exchange of [...this.#pendingExchanges()]) {
+      const { isRevoked } = exchange.principal
+      if (isRevoked === undefined || mayRevokeItself(exchange)) continue
+      if (isRevoked()) exchange.connection.destroy()
       else this.scheduleCheck()
     }
   }
@@ -53,6 +46,6 @@ export class RevocationMonitor {
  * Returns whether a request may revoke its own credential, as signing out or a password change does, and so
  * must still get its response. Neither a DELETE nor a password change waits for data.
  */
-function mayRevokeItself({ method, url = '', complete }: IncomingMessage): boolean {
-  return method === 'DELETE' || (method === 'PUT' && complete && /^\/v1\/users\/[^/]+\/password$/.test(url))
+function mayRevokeItself({ method, url, isReceived }: Exchange): boolean {
+  return method === 'DELETE' || (method === 'PUT' && isReceived && /^\/v1\/users\/[^/]+\/password$/.test(url))
 }

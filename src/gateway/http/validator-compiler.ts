@@ -1,5 +1,4 @@
 import { Ajv, type ValidateFunction } from 'ajv'
-import type { FastifySchemaCompiler } from 'fastify'
 import { getOrCreate } from '../../base/collections.ts'
 import type { Steps } from '../../base/time-slice.ts'
 import { exactDuration, readDurationMs } from '../../base/units.ts'
@@ -55,34 +54,14 @@ export function compileSchema(schema: object): ValidateFunction {
   )
 }
 
-interface ValidatorCompiler {
-  /** Returns a validator for Fastify, which compiles its schema on first use unless `precompile` has. */
-  readonly forFastify: FastifySchemaCompiler<object>
-  /** Compiles a route's schemas, one in each step. */
-  precompile(schemas: Iterable<object>): Steps<void>
-}
-
-/**
- * Returns the compiler for request schemas. Compiling them all takes about 250 ms, so each is compiled for the
- * first request to its route. openapi.test.ts checks that they are valid.
- */
-export function createValidatorCompiler(): ValidatorCompiler {
-  return {
-    forFastify({ schema }) {
-      let validate: ValidateFunction | undefined
-      return (value) => {
-        validate ??= compileSchema(schema)
-        return validate(value) || { error: validate.errors! }
-      }
-    },
-    *precompile(schemas) {
-      for (const schema of [...WARM_UP_SCHEMAS, ...schemas]) {
-        const validate = compileSchema(schema)
-        yield
-        // V8 compiles the generated function on its first call.
-        validate(null)
-        yield
-      }
-    },
+/** Like `compileSchema`, in short steps. */
+export function* compileInSteps(schema: object): Steps<ValidateFunction> {
+  for (const each of [...WARM_UP_SCHEMAS, schema]) {
+    const validate = compileSchema(each)
+    yield
+    // V8 compiles the generated function on its first call.
+    validate(null)
+    yield
   }
+  return compileSchema(schema)
 }

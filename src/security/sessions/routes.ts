@@ -108,7 +108,6 @@ export function sessionRoutes(getContext: ContextGetter): readonly HttpRoute[] {
 
 const getIdentity = defineRoute('GET', '/v1/me', {
   requires: 'authentication',
-  isPlain: true,
   allowsSignedOut: true,
   responseSchemas: { 200: IDENTITY },
   handle({ principal }, getContext: ContextGetter) {

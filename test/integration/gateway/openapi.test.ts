@@ -5,7 +5,7 @@ import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { BUILT_IN_SERVICES } from '../../../src/broker/service-host/hosted-services.ts'
 import { HttpRoutes } from '../../../src/gateway/http/http-routes.ts'
 import { OPENAPI_TAGS } from '../../../src/gateway/http/openapi-tags.ts'
-import { fastifySchemaOf } from '../../../src/gateway/http/request-validation.ts'
+import { schemasOf } from '../../../src/gateway/http/request-validation.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { strictSchema } from '../../support/clients/openapi-fetch.ts'
 
@@ -160,7 +160,7 @@ it('has request schemas that compile, which the listener first tries when a requ
   const ajv = new Ajv({ useDefaults: true, allowUnionTypes: true, keywords: ['x-duration'] })
   expect.hasAssertions()
   for (const route of routes)
-    for (const schema of Object.values(fastifySchemaOf(route)))
+    for (const schema of Object.values(schemasOf(route)))
       expect(() => ajv.compile(schema as object), `${route.method} ${route.path}`).not.toThrow()
 })
 
@@ -186,8 +186,7 @@ it('rejects a body, a query parameter or a precondition in every operation that 
         .on('error', reject)
         .end(body)
     })
-  // A plain route, such as /v1/me, only describes the connection and is served without validation.
-  const api = [...routes].filter(({ path, isPlain }) => path.startsWith('/v1/') && !isPlain)
+  const api = [...routes].filter(({ path }) => path.startsWith('/v1/'))
   expect(api.length).toBeGreaterThan(150)
   for (const { method, path, body, isVersioned } of api) {
     const { parameters } = description.paths[path.replace(/:(\w+)/g, '{$1}')]?.[method.toLowerCase()] ?? {}

@@ -52,8 +52,8 @@ async function start(tls?: TlsMaterial) {
 /** Breaks the code that each listener runs for its next request. gRPC has its own test. */
 const BREAK_REQUEST: Record<keyof typeof LISTENERS, (() => void) | null> = {
   KAFKA: () => vi.spyOn(KafkaExchange.prototype, 'respond').mockImplementationOnce(bug),
-  HTTP: () => vi.spyOn(HttpConnection.prototype, 'reserveBody').mockImplementationOnce(bug),
-  PORTAL: () => vi.spyOn(HttpConnection.prototype, 'reserveBody').mockImplementationOnce(bug),
+  HTTP: () => vi.spyOn(HttpConnection.prototype, 'startNext').mockImplementationOnce(bug),
+  PORTAL: () => vi.spyOn(HttpConnection.prototype, 'startNext').mockImplementationOnce(bug),
   RESP: () => vi.spyOn(CommandReader.prototype, 'read').mockImplementationOnce(bug),
   PEER: () => vi.spyOn(FrameReader.prototype, 'next').mockImplementationOnce(bug),
   RLS: null,

@@ -4,8 +4,10 @@ import type { Client } from 'undici'
 import { authorizationHeader, type HttpCredentials } from '../credentials.ts'
 import { AuthenticationError, MillraceError } from '../errors.ts'
 import { nameError } from '../package-copies.ts'
-import { type ClientTime, onAbort } from '../time.ts'
+import { onAbort } from '../time.ts'
+import { CallSocket } from './call-socket.ts'
 import { parseObject } from './encoding.ts'
+import type { ClientRuntime } from './node-runtime.ts'
 import type { MillraceOptions } from './options.ts'
 
 /** The part of a Writable that a streamed response needs. The published types must not need @types/node. */
@@ -22,6 +24,8 @@ export interface WireRequest {
   readonly headers: Readonly<Record<string, string>>
   /** Receives the body of a 2xx response as it arrives. The response's `text` is then empty. */
   readonly sink?: BodySink | undefined
+  /** Whether the request may go over the WebSocket, which carries no streams. */
+  readonly isCall?: true
   /** Each of these signals cancels the request. */
   readonly signals: readonly (AbortSignal | undefined)[]
 }
@@ -34,14 +38,21 @@ export interface WireResponse {
 }
 
 /** The response to one attempt, or the reason why there was none. */
-type Outcome = WireResponse | { readonly error: Error; readonly wasSent: boolean }
+export type Outcome = WireResponse | { readonly error: Error; readonly wasSent: boolean }
 
 /** Matches the Node.js and OpenSSL error codes of TLS failures that a retry cannot fix. */
 const TLS_ERROR_CODE = /CERT|_CA$|^UNABLE_TO_|^INVALID_PURPOSE|^ERR_SSL_.*(HANDSHAKE|VERSION|PACKET_LENGTH)/
 
 const PROBE_TIMEOUT_MS = 2_000
+/** A client that makes only a few calls, as in a script, opens no WebSocket. */
+const CALLS_BEFORE_SOCKET = 3
+const SOCKET_RETRY_MS_MIN = 1_000
+const SOCKET_RETRY_MS_MAX = 300_000
 
-/** The keep-alive connections to one broker. A connection carries one request at a time. */
+/**
+ * The connections to one broker: a WebSocket that carries concurrent calls, and HTTP connections that carry one
+ * request at a time. No call waits for the WebSocket to open, and HTTP replaces it wherever it does not work.
+ */
 export class Endpoint {
   /** The broker's URL without credentials, for error messages. */
   readonly origin: string
@@ -49,12 +60,17 @@ export class Endpoint {
   lastFailure = 'not tried'
   readonly #pathPrefix: string
   readonly #credentials: HttpCredentials | null
-  readonly #time: ClientTime
+  readonly #time: ClientRuntime
   readonly #clientOptions: Client.Options
   readonly #idle: Client[] = []
+  #socket: CallSocket | null = null
+  /** The successful calls over HTTP that must still precede the next WebSocket. */
+  #callsUntilSocket: number
+  #nextSocketMs = Number.NEGATIVE_INFINITY
+  #socketRetryMs = SOCKET_RETRY_MS_MIN
 
   /** @param isAdvertised whether the URL is from the routing map, and may therefore drop all packets */
-  constructor(url: URL, options: MillraceOptions, time: ClientTime, isAdvertised = false) {
+  constructor(url: URL, options: MillraceOptions, time: ClientRuntime, isAdvertised = false) {
     const {
       token,
       tls,
@@ -65,6 +81,7 @@ export class Endpoint {
     this.#pathPrefix = url.pathname.replace(/\/$/, '')
     this.#credentials = token ? { token } : username ? { username, password } : null
     this.#time = time
+    this.#callsUntilSocket = options.webSocket === false ? Number.POSITIVE_INFINITY : CALLS_BEFORE_SOCKET
     const connect =
       url.protocol === 'https:'
         ? { ...tls, secureContext: createSecureContext(tls as SecureContextOptions) }
@@ -75,15 +92,43 @@ export class Endpoint {
     this.#clientOptions = { headersTimeout: 0, bodyTimeout: 0, connectTimeout, connect }
   }
 
-  /** Sends one attempt. A timeout or an abort closes the connection, which withdraws a long poll. */
+  /** Sends one attempt. A timeout or an abort withdraws it, which ends a long poll. */
   async send(request: WireRequest, timeoutMs: number, isAnonymous = false): Promise<Outcome> {
-    const headers = isAnonymous ? request.headers : await this.#headersOf(request)
+    const authorization = isAnonymous || this.#credentials === null ? undefined : await this.#authorization()
+    const socket = request.isCall ? this.#socket : null
+    // A WebSocket keeps the credential of its handshake.
+    if (socket?.authorization !== authorization) socket?.retire()
+    const called = await socket?.send(request, timeoutMs, this.#timeOut)
+    // After a 401, the call has not run, and the broker verifies the credential again over HTTP.
+    if (called && !('status' in called && called.status === 401)) return called
+    const outcome = await this.#sendOverHttp(request, timeoutMs, authorization)
+    if (request.isCall && 'status' in outcome && outcome.status < 300) this.#openSocketIfDue(authorization)
+    return outcome
+  }
+
+  /** The delay doubles while WebSockets fail to open or end early, as behind a proxy that does not support them. */
+  #openSocketIfDue(authorization: string | undefined): void {
+    const nowMs = this.#time.monotonicMs()
+    if (--this.#callsUntilSocket > 0 || this.#socket?.isRetired === false || nowMs < this.#nextSocketMs)
+      return
+    this.#socketRetryMs = this.#socket?.hasServed
+      ? SOCKET_RETRY_MS_MIN
+      : Math.min(2 * this.#socketRetryMs, SOCKET_RETRY_MS_MAX)
+    this.#nextSocketMs = nowMs + this.#socketRetryMs
+    const url = `${this.origin}${this.#pathPrefix}/v1/socket`
+    this.#socket = new CallSocket(url, authorization, this.#clientOptions.connect as object, this.#time)
+  }
+
+  readonly #timeOut = (): Error => {
+    // The network may have dropped all connections, as while a serverless function was frozen. Each would cost a timeout.
+    this.close()
+    return new AttemptTimeout('the request to the broker timed out')
+  }
+
+  async #sendOverHttp(request: WireRequest, timeoutMs: number, authorization?: string): Promise<Outcome> {
+    const headers = authorization === undefined ? request.headers : { ...request.headers, authorization }
     const client = this.#idle.pop() ?? (await this.#createClient())
-    const timeOut = () => {
-      void client.destroy(new AttemptTimeout('the request to the broker timed out'))
-      // The network may have dropped all connections, as while a serverless function was frozen. Each would cost a timeout.
-      this.close()
-    }
+    const timeOut = () => void client.destroy(this.#timeOut())
     const timer = Number.isFinite(timeoutMs) ? this.#time.setTimer(timeoutMs, timeOut) : null
     const unsubscribe = onAbort(request.signals, () => void client.destroy())
     const { method, target, body, sink } = request
@@ -122,6 +167,7 @@ export class Endpoint {
   /** Closes the idle connections. The others close when their request's signal aborts. */
   close(): void {
     for (const client of this.#idle.splice(0)) void client.destroy()
+    this.#socket?.retire()
   }
 
   async #createClient(): Promise<Client> {
@@ -130,12 +176,11 @@ export class Endpoint {
     return new UndiciClient(this.origin, this.#clientOptions)
   }
 
-  async #headersOf({ headers }: WireRequest): Promise<WireRequest['headers']> {
-    if (this.#credentials === null) return headers
-    const authorization = (await authorizationHeader(this.#credentials)).trimEnd()
+  async #authorization(): Promise<string> {
+    const authorization = (await authorizationHeader(this.#credentials!)).trimEnd()
     if (/[^ -~]/.test(authorization))
       throw new AuthenticationError('the token must contain only printable ASCII characters')
-    return { ...headers, authorization }
+    return authorization
   }
 }
 

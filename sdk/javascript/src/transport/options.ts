@@ -26,6 +26,8 @@ export interface MillraceOptions {
   readonly checkTimeoutMs?: number | undefined
   /** Whether calls go directly to the leader of their partition. If false, only `url` is used. Default: true. */
   readonly routing?: boolean | undefined
+  /** Whether calls share one WebSocket per broker where that works. If false, each is an HTTP request. Default: true. */
+  readonly webSocket?: boolean | undefined
 }
 
 interface TlsOptions {

@@ -212,7 +212,7 @@ export class Transport {
     const json = body === undefined || typeof body === 'string' ? body : toJson('the request', body)
     const headers: Record<string, string> = {
       ...(json !== undefined && { 'content-type': 'application/json' }),
-      ...(fence && { 'fence-lock': fence.name, 'fence-token': String(fence.token) }),
+      ...(fence && { 'fence-lock': String(fence.name), 'fence-token': String(fence.token) }),
     }
     const bytesMax = BODY_BYTES_MAX + (template.startsWith('/v1/queues/') ? JOB_VALUE_BYTES_MAX : 0)
     const request = {
@@ -220,6 +220,7 @@ export class Transport {
       target: formatTarget(template, path, query),
       body: json === undefined ? null : withinSize('the request', json, bytesMax),
       headers,
+      isCall: true as const,
       signals: [signal, this.closed],
     }
     if (this.runtime.respond) {
