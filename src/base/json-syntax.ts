@@ -127,8 +127,14 @@ const ENVELOPE_KEYS_MAX = 1_000
 const ENVELOPE_BYTES_MAX = 1024 * 1024
 /** Bounds the stack of a raw field's scan. Routes have lower limits, with clearer errors. */
 const RAW_DEPTH_MAX = 1_000_000
-const PLAIN_KEYS_MAX = 12
-/** The stack of `scanValue`, which is reused unless a value is nested more deeply or its scan pauses. */
+/** The longest string that `shortStrings` holds. */
+const SHORT_STRING_BYTES_MAX = 16
+const SHORT_STRING_COUNT = 256
+/** Recent ASCII strings by a hash of their bytes. Keys and enumerated values repeat, and decoding a string is slow. */
+const shortStrings: string[] = Array.from({ length: SHORT_STRING_COUNT }, () => '')
+/** A double holds any integer with this many digits. */
+const EXACT_DIGITS_MAX = 15
+/** The stack of a `Scan`, which is reused unless a value is nested more deeply or its scan pauses. */
 const OPENERS = new Int32Array(16)
 
 /**
@@ -144,118 +150,172 @@ export function parseJsonEnvelope(bytes: Buffer, rawFields: readonly string[]): 
 
 /** Like `parseJsonEnvelope`, but pauses after about every `SCAN_STEP_BYTES`. */
 export function* parseJsonEnvelopeInSteps(bytes: Buffer, rawFields: readonly string[]): Steps<unknown> {
-  let at = 0
-  let rawBytes = 0
-  let pauseAt = SCAN_STEP_BYTES
-  let valueCount = 0
-  const keys = new Set<string>()
-  /** The first keys that are ASCII and have no escapes. The items of a batch reuse these strings. */
-  const plainKeys: string[] = []
+  const parser = new EnvelopeParser(bytes, rawFields)
+  while (!parser.step()) yield
+  return parser.root
+}
 
-  function fail(reason = 'invalid JSON'): never {
-    throw new SyntaxError(`${reason} at byte ${at}`)
+/** An array or object that has begun. */
+interface OpenContainer {
+  readonly value: unknown[] | Record<string, unknown>
+  readonly parent: OpenContainer | null
+  readonly depth: number
+  /** The key of the current member. An array has that of its own member, for errors. */
+  field: string
+}
+
+/** The state of `parseJsonEnvelopeInSteps`. It has its own stack, because a generator for each value is slow. */
+class EnvelopeParser {
+  root: unknown
+  readonly #bytes: Buffer
+  readonly #rawFields: readonly string[]
+  readonly #keys = new Set<string>()
+  #open: OpenContainer | null = null
+  /** The scan of the raw field that starts at `#at`. */
+  #raw: Scan | null = null
+  #at = 0
+  #rawBytes = 0
+  #valueCount = 0
+
+  constructor(bytes: Buffer, rawFields: readonly string[]) {
+    this.#bytes = bytes
+    this.#rawFields = rawFields
   }
-  function accept(byte: number): boolean {
-    at = skipWhitespace(bytes, at)
-    if (bytes[at] !== byte) return false
-    at++
+
+  /** Continues for about `SCAN_STEP_BYTES`, and returns whether `root` is complete. */
+  step(): boolean {
+    const pauseAt = this.#at + SCAN_STEP_BYTES
+    while (this.#at < pauseAt) {
+      let isFirst = false
+      if (this.#raw === null) isFirst = this.#value()
+      else if (!this.#continueRaw(this.#raw)) return false
+      if (!this.#nextEntry(isFirst))
+        return skipWhitespace(this.#bytes, this.#at) === this.#bytes.length || this.#fail()
+    }
+    return false
+  }
+
+  /** Reads a scalar, or else opens an array or object and returns true. */
+  #value(): boolean {
+    const parent = this.#open
+    const depth = parent === null ? 0 : parent.depth + 1
+    if (depth > ENVELOPE_DEPTH_MAX) this.#fail(`more than ${ENVELOPE_DEPTH_MAX} levels of nesting`)
+    const field = parent === null ? '' : parent.field
+    const value = this.#accept(OPENING_BRACE) ? {} : this.#accept(OPENING_BRACKET) ? [] : null
+    this.#store(value ?? this.#scalar(field))
+    if (value !== null) this.#open = { value, parent, depth, field }
+    return value !== null
+  }
+
+  /** Returns false if the scan has paused. */
+  #continueRaw(scan: Scan): boolean {
+    if (!scanStep(this.#bytes, scan, RAW_DEPTH_MAX)) this.#fail()
+    if (scan.next !== 'end') return false
+    const start = skipWhitespace(this.#bytes, this.#at)
+    this.#store({ bytes: this.#bytes.subarray(start, scan.end), depth: scan.depth } satisfies RawJson)
+    this.#rawBytes += scan.end - start
+    this.#at = scan.end
+    this.#raw = null
     return true
   }
-  function* raw(): Steps<RawJson> {
-    const start = skipWhitespace(bytes, at)
-    const { end, depth } = (yield* scanValue(bytes, start, RAW_DEPTH_MAX)) ?? fail()
-    at = end
-    rawBytes += end - start
-    if (at > pauseAt) {
-      pauseAt = at + SCAN_STEP_BYTES
-      yield
+
+  #store(value: unknown): void {
+    const open = this.#open
+    if (open === null) this.root = value
+    else if (Array.isArray(open.value)) open.value.push(value)
+    else open.value[open.field] = value
+  }
+
+  /** Closes the arrays and objects that end here, and moves to the next value. Returns false if there is none. */
+  #nextEntry(isFirst: boolean): boolean {
+    for (let open = this.#open; open !== null; open = this.#open = open.parent, isFirst = false) {
+      const isArray = Array.isArray(open.value)
+      if (this.#accept((isArray ? OPENING_BRACKET : OPENING_BRACE) + CLOSER_OFFSET)) continue
+      if (!isFirst && !this.#accept(COMMA)) this.#fail()
+      if (++this.#valueCount > ENVELOPE_VALUES_MAX) this.#fail(`more than ${ENVELOPE_VALUES_MAX} values`)
+      if (isArray) return true
+      open.field = this.#key()
+      if (!this.#accept(COLON)) this.#fail()
+      if (this.#rawFields.includes(open.field)) this.#raw = startScan(this.#at)
+      return true
     }
-    return { bytes: bytes.subarray(start, end), depth }
+    return false
   }
-  function scalar(field: string): unknown {
-    const start = skipWhitespace(bytes, at)
-    const end = skipScalar(bytes, start)
-    if (end === INVALID) fail()
-    if (end - rawBytes > ENVELOPE_BYTES_MAX)
-      fail(`more than ${ENVELOPE_BYTES_MAX} bytes of other fields than ${rawFields.join(' and ')}`)
-    at = end
-    return parseScalar(bytes.utf8Slice(start, end), field)
-  }
-  function key(): string {
-    const start = skipWhitespace(bytes, at)
-    const known = plainKeys.find((name) => isQuoted(bytes, start, name))
-    at = known === undefined ? start : start + known.length + 2
-    if (known !== undefined) return known
-    const name = scalar('')
-    if (typeof name !== 'string') fail()
-    if (at - start - 2 > JSON_KEY_BYTES_MAX) fail(`a key is longer than ${JSON_KEY_BYTES_MAX} bytes`)
-    if (name === '__proto__') fail('forbidden key __proto__')
-    if (keys.add(name).size > ENVELOPE_KEYS_MAX) fail(`more than ${ENVELOPE_KEYS_MAX} different keys`)
-    if (plainKeys.length < PLAIN_KEYS_MAX && at - start === name.length + 2) plainKeys.push(name)
+
+  #key(): string {
+    const start = skipWhitespace(this.#bytes, this.#at)
+    const name = this.#scalar('')
+    if (typeof name !== 'string') this.#fail()
+    if (this.#at - start - 2 > JSON_KEY_BYTES_MAX)
+      this.#fail(`a key is longer than ${JSON_KEY_BYTES_MAX} bytes`)
+    if (name === '__proto__') this.#fail('forbidden key __proto__')
+    if (this.#keys.add(name).size > ENVELOPE_KEYS_MAX)
+      this.#fail(`more than ${ENVELOPE_KEYS_MAX} different keys`)
     return name
   }
-  /** Moves to the next entry of an array or object. Returns false at its end. */
-  function hasEntry(opener: number, isFirst: boolean): boolean {
-    if (accept(opener + CLOSER_OFFSET)) return false
-    if (!isFirst && !accept(COMMA)) fail()
-    if (++valueCount > ENVELOPE_VALUES_MAX) fail(`more than ${ENVELOPE_VALUES_MAX} values`)
+
+  #scalar(field: string): unknown {
+    const start = skipWhitespace(this.#bytes, this.#at)
+    const end = skipScalar(this.#bytes, start)
+    if (end === INVALID) this.#fail()
+    if (end - this.#rawBytes > ENVELOPE_BYTES_MAX)
+      this.#fail(
+        `more than ${ENVELOPE_BYTES_MAX} bytes of other fields than ${this.#rawFields.join(' and ')}`,
+      )
+    this.#at = end
+    const first = this.#bytes[start]!
+    if (first === QUOTE) return parseString(this.#bytes, start, end)
+    return first <= NINE ? parseNumber(this.#bytes, start, end, field) : JSON.parse(LITERALS.get(first)!)
+  }
+
+  #accept(byte: number): boolean {
+    this.#at = skipWhitespace(this.#bytes, this.#at)
+    if (this.#bytes[this.#at] !== byte) return false
+    this.#at++
     return true
   }
-  function* value(depth: number, field: string): Steps<unknown> {
-    if (depth > ENVELOPE_DEPTH_MAX) fail(`more than ${ENVELOPE_DEPTH_MAX} levels of nesting`)
-    if (accept(OPENING_BRACKET)) {
-      const array: unknown[] = []
-      while (hasEntry(OPENING_BRACKET, array.length === 0)) array.push(yield* value(depth + 1, field))
-      return array
-    }
-    if (!accept(OPENING_BRACE)) return scalar(field)
-    const object: Record<string, unknown> = {}
-    for (let isFirst = true; hasEntry(OPENING_BRACE, isFirst); isFirst = false) {
-      const name = key()
-      if (!accept(COLON)) fail()
-      object[name] = yield* rawFields.includes(name) ? raw() : value(depth + 1, name)
-    }
-    return object
+
+  #fail(reason = 'invalid JSON'): never {
+    throw new SyntaxError(`${reason} at byte ${this.#at}`)
   }
-
-  const root = yield* value(0, '')
-  return skipWhitespace(bytes, at) === bytes.length ? root : fail()
 }
 
-/** Like `JSON.parse` for a valid scalar, but faster. */
-function parseScalar(text: string, field: string): unknown {
-  if (text.charCodeAt(0) === QUOTE) return unquoteJson(text)
-  return text.charCodeAt(0) <= NINE ? exactNumber(text, field) : JSON.parse(text)
+/** Decodes the valid string whose quotes are at `start` and before `end`. */
+function parseString(bytes: Buffer, start: number, end: number): string {
+  const length = end - start - 2
+  if (length > SHORT_STRING_BYTES_MAX) return unquoteJson(bytes.utf8Slice(start, end))
+  let slot = 0
+  for (let at = start + 1; at < end - 1; at++) slot = (slot * 31 + bytes[at]!) & (SHORT_STRING_COUNT - 1)
+  const known = shortStrings[slot]!
+  let sameCount = 0
+  while (sameCount < known.length && known.charCodeAt(sameCount) === bytes[start + 1 + sameCount]) sameCount++
+  if (sameCount === length && known.length === length) return known
+  const text = unquoteJson(bytes.utf8Slice(start, end))
+  if (text.length === length) shortStrings[slot] = text
+  return text
 }
 
-/** Returns whether the bytes at `start` are an ASCII text in quotes. */
-function isQuoted(bytes: Buffer, start: number, text: string): boolean {
-  if (bytes[start] !== QUOTE || bytes[start + text.length + 1] !== QUOTE) return false
-  for (let index = 0; index < text.length; index++)
-    if (bytes[start + 1 + index] !== text.charCodeAt(index)) return false
-  return true
+/** Decodes a valid number. */
+function parseNumber(bytes: Buffer, start: number, end: number, field: string): number {
+  if (end - start > EXACT_DIGITS_MAX || skipDigits(bytes, start) !== end)
+    return exactNumber(bytes.utf8Slice(start, end), field)
+  let value = 0
+  for (let at = start; at < end; at++) value = 10 * value + (bytes[at]! - ZERO)
+  return value
 }
 
+/** Stores the end of each array and object in `ends`, at the position of its opening bracket. */
 function scanDocument(bytes: Buffer, depthMax: number, ends?: Int32Array): boolean {
-  const value = runSteps(scanValue(bytes, 0, depthMax, ends))
-  return value !== null && skipWhitespace(bytes, value.end) === bytes.length && isUtf8(bytes)
+  const scan = startScan(0)
+  while (scan.next !== 'end') if (!scanStep(bytes, scan, depthMax, ends)) return false
+  return skipWhitespace(bytes, scan.end) === bytes.length && isUtf8(bytes)
 }
 
-/**
- * Returns the end and nesting depth of the JSON value that starts at `from`, or null if it is invalid or too deep.
- * Stores the end of each array and object in `ends`, at the position of its opening bracket.
- */
-function* scanValue(bytes: Buffer, from: number, depthMax: number, ends?: Int32Array): Steps<Scan | null> {
-  const scan: Scan = { end: from, depth: 0, openers: OPENERS, openCount: 0, next: 'value', isInString: false }
-  while (scanStep(bytes, scan, ends) && scan.depth <= depthMax) {
-    if (scan.next === 'end') return scan
-    if (scan.openers === OPENERS) scan.openers = doubled(OPENERS)
-    yield
-  }
-  return null
+function startScan(from: number): Scan {
+  return { end: from, depth: 0, openers: OPENERS, openCount: 0, next: 'value', isInString: false }
 }
 
-/** The progress of `scanValue`. */
+/** The progress of the search for the end and the nesting depth of one JSON value. */
 interface Scan {
   end: number
   depth: number
@@ -267,8 +327,8 @@ interface Scan {
   isInString: boolean
 }
 
-/** Continues a scan for about `SCAN_STEP_BYTES`. Returns false if the JSON is invalid. */
-function scanStep(bytes: Buffer, scan: Scan, ends?: Int32Array): boolean {
+/** Continues a scan for about `SCAN_STEP_BYTES`. Returns false if the JSON is invalid or too deep. */
+function scanStep(bytes: Buffer, scan: Scan, depthMax: number, ends?: Int32Array): boolean {
   const pauseAt = scan.end + SCAN_STEP_BYTES
   while (scan.end < pauseAt && scan.next !== 'end') {
     let at = scan.isInString ? scan.end : skipWhitespace(bytes, scan.end)
@@ -283,7 +343,8 @@ function scanStep(bytes: Buffer, scan: Scan, ends?: Int32Array): boolean {
     else scan.end = skipAfterToken(bytes, skipScalar(bytes, at), scan, ends)
     if (scan.end === INVALID) return false
   }
-  return true
+  if (scan.next !== 'end' && scan.openers === OPENERS) scan.openers = doubled(OPENERS)
+  return scan.depth <= depthMax
 }
 
 /** Opens the array or object at `from`. Returns the position of the next token, or `INVALID`. */
@@ -339,15 +400,18 @@ function skipString(bytes: Buffer, from: number): number {
 
 /** Returns the position of a string's closing quote, or of its first character from `pauseAt` on, or `INVALID`. */
 function skipCharacters(bytes: Buffer, from: number, pauseAt: number): number {
-  for (let at = from; at < bytes.length; at++) {
+  const end = Math.min(pauseAt, bytes.length)
+  let at = from
+  for (; at < end; at++) {
     const byte = bytes[at]!
-    if (byte === QUOTE || at >= pauseAt) return at
+    if (byte > BACKSLASH) continue
+    if (byte === QUOTE) return at
     if (byte < 0x20) return INVALID
     if (byte !== BACKSLASH || ESCAPES.has(bytes[++at]!)) continue
     if (bytes[at] !== LOWER_U) return INVALID
     for (let digit = 0; digit < 4; digit++) if (!HEX_DIGITS.has(bytes[++at]!)) return INVALID
   }
-  return INVALID
+  return at < bytes.length ? at : INVALID
 }
 
 function skipNumber(bytes: Buffer, from: number): number {
