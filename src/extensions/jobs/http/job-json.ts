@@ -94,39 +94,21 @@ function attemptJson({ record, progress }: StoredAttempt, job: JobSummary) {
 
 /** Returns the JSON text of an array of leased jobs. */
 export function leasedJobsText(jobs: readonly LeasedJob[]): JsonText {
-  let enqueuedAt = ''
-  const texts = jobs.map((job, index) => {
-    const { id, name, token, attempt, attemptsMax, isAtMostOnce, isRedelivered, payload, timeoutMs } = job
-    const isLastAttempt = attempt === attemptsMax
-    // Formatting a time is slow, and the jobs of one batch share theirs.
-    if (index === 0 || job.enqueuedMs !== jobs[index - 1]!.enqueuedMs) enqueuedAt = formatTime(job.enqueuedMs)
-    const [header, payloadText] = decodeValue<JobHeader>(payload.text)
-    // Most jobs have no optional fields, and a template is several times faster than `JSON.stringify`.
-    if (
-      (name ?? timeoutMs) === undefined &&
-      !isRedelivered &&
-      typeof payload.text === 'string' &&
-      payload.text[0] === '\n'
-    )
-      return `{"id":"${id}","token":${token},"attempt":${attempt},"max_attempts":${attemptsMax},"last_attempt":${isLastAttempt},"at_most_once":${isAtMostOnce},"enqueued_at":"${enqueuedAt}","payload":${payloadText}}`
-    return objectText(
-      {
-        id,
-        name,
-        token,
-        attempt,
-        max_attempts: attemptsMax,
-        last_attempt: isLastAttempt,
-        at_most_once: isAtMostOnce,
-        enqueued_at: enqueuedAt,
-        redelivered: isRedelivered || undefined,
-        timeout_ms: timeoutMs,
-        ...headerJson(header),
-      },
-      { payload: payloadText || null },
-    )
-  })
-  return arrayText(texts)
+  return arrayText(jobs.map(leasedJobText))
+}
+
+/** A template is several times faster than `JSON.stringify`, so only the optional fields use that. */
+function leasedJobText(job: LeasedJob): JsonText {
+  const { id, name, token, attempt, attemptsMax, isAtMostOnce, isRedelivered, timeoutMs } = job
+  const [header, payload] = decodeValue<JobHeader>(job.payload.text)
+  let text = `{"id":"${id}",`
+  if (name !== undefined) text += `"name":${JSON.stringify(name)},`
+  text += `"token":${token},"attempt":${attempt},"max_attempts":${attemptsMax},"last_attempt":${attempt === attemptsMax},"at_most_once":${isAtMostOnce},"enqueued_at":"${formatTime(job.enqueuedMs)}",`
+  if (isRedelivered) text += '"redelivered":true,'
+  if (timeoutMs !== undefined) text += `"timeout_ms":${timeoutMs},`
+  const headerText = Object.keys(header).length > 0 ? JSON.stringify(headerJson(header)).slice(1, -1) : ''
+  if (headerText !== '') text += `${headerText},`
+  return concat(concat(`${text}"payload":`, payload || 'null'), '}')
 }
 
 /** Returns the JSON array of these items, without copying large values. */
@@ -165,6 +147,15 @@ function objectText(fields: object, rawFields: Record<string, JsonText | null>):
   return concat(text, '}')
 }
 
+/** `toISOString` is slow, and most times in a row share their second. */
+const lastSecond = { second: Number.NaN, text: '' }
+
+/** Formats Unix milliseconds as RFC 3339. */
 export function formatTime(ms: number): string {
-  return new Date(ms).toISOString()
+  const second = Math.floor(ms / 1_000)
+  if (second !== lastSecond.second) {
+    lastSecond.text = new Date(second * 1_000).toISOString().slice(0, -4)
+    lastSecond.second = second
+  }
+  return `${lastSecond.text}${String(Math.floor(ms) - second * 1_000).padStart(3, '0')}Z`
 }

@@ -1,3 +1,4 @@
+import { sumBy } from '../../../base/collections.ts'
 import { jobNumberOfKey, payloadKey, slotOfKey } from './job-values.ts'
 import { allocateRows, read48, readSize, rowsOf, write48, writeSize } from './row-fields.ts'
 import { SortedRows } from './sorted-rows.ts'
@@ -53,6 +54,11 @@ export class AttemptIndex {
 
   of(number: number): AttemptValue[] {
     return this.#rows.range(rowKey(payloadKey({ number })), 6, Number.POSITIVE_INFINITY, decodeRow)
+  }
+
+  /** Returns the size of a job's values on disk. */
+  bytesOf(number: number): number {
+    return sumBy(this.of(number), ({ bytes }) => bytes)
   }
 
   setOffset(key: number, offset: number): void {

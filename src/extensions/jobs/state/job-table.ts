@@ -24,7 +24,7 @@ import {
 } from './job-row.ts'
 import { jobNumberOfKey, recordKey, slotOfKey } from './job-values.ts'
 import { GROUP_BYTES, type Group, JobGroups } from './limits/job-groups.ts'
-import { allocateRows, read48, write24, write40, write48 } from './row-fields.ts'
+import { allocateRows, read48, rowsOf, write24, write40, write48 } from './row-fields.ts'
 import { SortedRows } from './sorted-rows.ts'
 import { type TextEntry, TextTable } from './text-table.ts'
 
@@ -44,11 +44,13 @@ const SCAN_ROWS_MAX = 100_000
 const NUMBER_KEY = allocateRows(6)
 const NUMBER_END_KEY = allocateRows(NUMBER_KEY.byteLength)
 /**
- * Layout: stage (1 byte), time (6), zeros (2), job number (6). Between the stage and the number, a waiting job has its
- * group (5 bytes), its lane (12 bits), and the distance of its priority from the highest (12 bits).
+ * Layout: time (6 bytes), zeros (2), job number (6). Before the number, a waiting job has its group (5 bytes), its lane
+ * (12 bits), and the distance of its priority from the highest (12 bits).
  */
-const ORDER_KEY = allocateRows(15)
-const STAGE_END_KEY = allocateRows(ORDER_KEY.byteLength)
+const ORDER_KEY = allocateRows(14)
+const ORDER_NUMBER_AT = 8
+/** Follows the keys of all jobs that are ordered by a time. */
+const ORDER_END_KEY = rowsOf(Buffer.alloc(ORDER_KEY.byteLength, 0xff))
 /** Layout: first word of the deduplication hash (4 bytes), name (2), job number (6). */
 const HASH_KEY = allocateRows(12)
 
@@ -73,8 +75,8 @@ interface Lane {
 }
 
 /**
- * The jobs of one queue, with two indexes. The order index sorts each stage in the order in which its jobs
- * leave it, so it serves as the priority queue, the delay timers and the retention list.
+ * The jobs of one queue, indexed by deduplication ID and by stage. The index of a stage has the order in which jobs
+ * leave it, so these serve as the priority queue, the delay timers and the retention lists.
  */
 export class JobTable {
   readonly attempts = new AttemptIndex((number, bytes) => {
@@ -94,7 +96,8 @@ export class JobTable {
   /** The lanes that have waiting jobs. See `laneOf`. */
   readonly lanes = new Map<number, Lane>()
   readonly #rows = new SortedRows(NUMBER_KEY.byteLength, ROW_BYTES)
-  readonly #order = new SortedRows(ORDER_KEY.byteLength)
+  /** By `stageIndex`. With one index for all stages, each move of a job would need two searches. */
+  readonly #orders: (SortedRows | undefined)[] = STAGES.map(() => undefined)
   readonly #hashes = new SortedRows(HASH_KEY.byteLength)
   readonly #counts = STAGES.map(() => 0)
   /** The number of waiting jobs by the Unix second in which they became available. */
@@ -159,8 +162,14 @@ export class JobTable {
 
   /** Counts the jobs of a finished stage that ended after `wallMs`. */
   countEndedAfter(stage: Stage, wallMs: number): number {
-    STAGE_END_KEY.setUint8(0, stageIndex(stage) + 1)
-    return this.#order.countBetween(orderKey(stage, Math.floor(wallMs) + 1, 0), STAGE_END_KEY)
+    return this.#orderOf(stage).countBetween(orderKey(Math.floor(wallMs) + 1, 0), ORDER_END_KEY)
+  }
+
+  /** Running jobs are in no index, because their leases identify them. */
+  #orderOf(stage: Stage): SortedRows {
+    const index = stageIndex(stage)
+    this.#orders[index] ??= new SortedRows(ORDER_KEY.byteLength)
+    return this.#orders[index]
   }
 
   /** Counts all jobs, or those with one name. */
@@ -208,8 +217,8 @@ export class JobTable {
   /** Returns up to `countMax` jobs from the front of a stage, ending before the first that is not accepted. */
   first(stage: Stage, countMax: number, accepts: (job: Job) => boolean): Job[] {
     if (this.count(stage) === 0) return []
-    return this.#order.range(orderKey(stage, 0, 0), 1, countMax, (keys, at) => {
-      const job = this.get(read48(keys, at + 9))!
+    return this.#orderOf(stage).range(orderKey(0, 0), 0, countMax, (keys, at) => {
+      const job = this.get(read48(keys, at + ORDER_NUMBER_AT))!
       return accepts(job) ? job : undefined
     })
   }
@@ -243,9 +252,12 @@ export class JobTable {
   /** Returns the place of a group's next job in a lane, or without `last` that of its first. */
   #placeAfter(group: number, lane: number, last: Place | undefined): Place | undefined {
     const from = waitingKey(group, lane, last?.priority ?? PRIORITY_MAX, (last?.number ?? 0) + 1)
-    return this.#order.range(from, 7, 1, (keys, at) =>
-      keys.getUint16(at + 6) >> 4 === lane
-        ? { priority: PRIORITY_MAX - (keys.getUint16(at + 7) & 0xfff), number: read48(keys, at + 9) }
+    return this.#orderOf('waiting').range(from, 6, 1, (keys, at) =>
+      keys.getUint16(at + 5) >> 4 === lane
+        ? {
+            priority: PRIORITY_MAX - (keys.getUint16(at + 6) & 0xfff),
+            number: read48(keys, at + ORDER_NUMBER_AT),
+          }
         : undefined,
     )[0]
   }
@@ -254,10 +266,9 @@ export class JobTable {
   lastRecordKeys(stage: Stage, countMax: number, nameId?: number): number[] {
     const found: number[] = []
     let leftCount = Math.min(countMax, this.count(stage))
-    STAGE_END_KEY.setUint8(0, stageIndex(stage) + 1)
     if (leftCount > 0)
-      this.#order.scan(STAGE_END_KEY, -1, (keys, at) => {
-        const number = read48(keys, at + 9)
+      this.#orderOf(stage).scan(ORDER_END_KEY, -1, (keys, at) => {
+        const number = read48(keys, at + ORDER_NUMBER_AT)
         this.#rows.get(numberKey(number), (rows, rowAt) => {
           if (nameId === undefined || ROW_FIELDS.nameId(rows, rowAt) === nameId)
             found.push(recordKey({ number, sequence: ROW_FIELDS.sequence(rows, rowAt) }, 1))
@@ -316,10 +327,10 @@ export class JobTable {
   set(job: Job, rows: DataView, at: number): Job | undefined {
     const before = this.get(job.number)
     const isKept = job.stage !== 'removed'
-    if (before !== undefined) this.#order.delete(orderKeyOf(before))
+    if (before !== undefined && !isRunning(before)) this.#orderOf(before.stage).delete(orderKeyOf(before))
     if (isKept) {
       this.#rows.set(rows, at)
-      this.#order.set(orderKeyOf(job))
+      if (!isRunning(job)) this.#orderOf(job.stage).set(orderKeyOf(job))
       this.#tally(job, 1)
     } else this.#rows.delete(numberKey(job.number))
     if (before !== undefined) this.#tally(before, -1)
@@ -353,8 +364,7 @@ export class JobTable {
     this.#rowBytes += sign * (job.hash === null ? JOB_BYTES : JOB_BYTES + HASH_BYTES)
     this.#payloadBytes += sign * job.payloadBytes
     if (job.stage === 'completed')
-      this.completedDiskBytes +=
-        sign * (job.payloadBytes + sumBy(this.attempts.of(job.number), ({ bytes }) => bytes))
+      this.completedDiskBytes += sign * (job.payloadBytes + this.attempts.bytesOf(job.number))
     if (job.sequence === 0) this.#unattemptedCount += isFinished(job) ? 0 : sign
     else if (!isFinished(job) || STATE_OF_STAGE[job.stage] === 'failed') this.#unsuccessfulCount += sign
     this.groups.tally(job, sign)
@@ -385,7 +395,7 @@ function numberKey(number: number, key = NUMBER_KEY): DataView {
 function orderKeyOf(job: Job): DataView {
   const { stage, number } = job
   if (stage === 'waiting') return waitingKey(job.group, laneOf(job), job.priority, number)
-  return orderKey(stage, stage === 'tombstone' ? job.enqueuedMs : isRunning(job) ? 0 : job.atMs, number)
+  return orderKey(stage === 'tombstone' ? job.enqueuedMs : job.atMs, number)
 }
 
 /** Returns whether `a` starts before `b`. A lane without a job comes last. */
@@ -394,17 +404,16 @@ function precedes(a: Place | undefined, b: Place | undefined): boolean {
 }
 
 function waitingKey(group: number, lane: number, priority: number, number: number): DataView {
-  const key = orderKey('waiting', 0, number)
-  write40(key, 1, group)
-  write24(key, 6, (lane << 12) | (PRIORITY_MAX - priority))
+  const key = orderKey(0, number)
+  write40(key, 0, group)
+  write24(key, 5, (lane << 12) | (PRIORITY_MAX - priority))
   return key
 }
 
-function orderKey(stage: Stage, rank: number, number: number): DataView {
-  ORDER_KEY.setUint8(0, stageIndex(stage))
-  write48(ORDER_KEY, 1, rank)
-  ORDER_KEY.setUint16(7, 0)
-  write48(ORDER_KEY, 9, number)
+function orderKey(timeMs: number, number: number): DataView {
+  write48(ORDER_KEY, 0, timeMs)
+  ORDER_KEY.setUint16(6, 0)
+  write48(ORDER_KEY, ORDER_NUMBER_AT, number)
   return ORDER_KEY
 }
 

@@ -39,11 +39,19 @@ const EXPIRED_SHARE_MAX = 0.1
 const HEADROOM_BYTES = 4 * 1024 * 1024
 /** The default retention gives way at this part of a queue's disk space, which is below the health warning. */
 const HISTORY_USAGE_MAX = 0.7
+/**
+ * After retention has removed jobs, it pauses for this long, or until this share of completed jobs has been added. A busy
+ * queue thus removes its jobs in batches, instead of writing one more record for each.
+ */
+const RETENTION_PAUSE_MS = 100
+const RETENTION_PAUSE_SHARE = 1 / 16
 
 /** The leader's timers for one queue. */
 interface QueueTimers {
   /** The monotonic time of the next sweep. */
   sweepAtMs: number
+  /** The monotonic time, and the number of completed jobs, at which the pause of retention ends. */
+  pause: { readonly endMs: number; readonly completedCount: number }
   /** Set while dead letters are being written. */
   deadLetterTimerId: number | null
   readonly clock: ClockJumpDetector
@@ -152,21 +160,39 @@ export class QueueMaintenance {
       resolveDependencies(changes)
       yield changes.toDecision()
     }
-    const { changed, waitMs } = planSweep(this.#queues, queue, context)
-    if (changed.length > 0) yield { events: jobEvents(queue, changed) }
+    const waitMs = yield* this.#advanceJobs(queue, timers, context)
     const expired = rates.group_rate_limit?.expire(context.wallMs)
     if (expired?.change)
       yield { events: [{ kind: 'rate-usage', queue: name, scope: 'group_rate_limit', ...expired.change }] }
-    const hasWork =
-      jobs.dependencies.hasWork ||
-      needsSpace(this.#queues, queue) ||
-      earlyExpiryCount(this.#queues, queue, 'completed') > 0
-    let delayMs = hasWork ? 0 : Math.min(waitMs, expired?.waitMs ?? waitMs)
+    let delayMs = jobs.dependencies.hasWork ? 0 : Math.min(waitMs, expired?.waitMs ?? waitMs)
     if (jobs.count('dead-lettering') > 0) {
       timers.deadLetterTimerId ??= this.#wallTimers.add(0, name)
       delayMs = Math.min(delayMs, BLOCKED_RETRY_MS)
     } else this.#cancelDeadLetterTimer(timers)
     yield* this.sweepWithin(queue, delayMs, context)
+  }
+
+  /** Moves the next jobs whose delay or retention has ended, and returns the time until there are more. */
+  *#advanceJobs(queue: Queue, timers: QueueTimers, context: ServiceContext): Steps<number> {
+    const { jobs } = queue
+    const { wallMs, monotonicMs } = context
+    const plan: SweepPlan = { changed: [], waitMs: Number.POSITIVE_INFINITY }
+    for (const job of overdue(plan, queue, 'delayed', ({ atMs }) => atMs - wallMs))
+      plan.changed.push(availableIn(job, 0, wallMs))
+    const dueCount = plan.changed.length
+    const isPaused =
+      monotonicMs < timers.pause.endMs &&
+      jobs.count('completed') < timers.pause.completedCount &&
+      !isShortOfSpace(this.#queues, queue)
+    if (isPaused) plan.waitMs = Math.min(plan.waitMs, timers.pause.endMs - monotonicMs)
+    else planRetention(plan, this.#queues, queue, context)
+    if (plan.changed.length > 0) yield { events: jobEvents(queue, plan.changed) }
+    if (plan.changed.length === STEP_JOBS_MAX || (!isPaused && isShortOfSpace(this.#queues, queue))) return 0
+    if (plan.changed.length > dueCount) {
+      const completedCount = Math.floor(jobs.count('completed') * (1 + RETENTION_PAUSE_SHARE))
+      timers.pause = { endMs: monotonicMs + RETENTION_PAUSE_MS, completedCount }
+    }
+    return plan.waitMs
   }
 
   /** Ensures that a queue is swept, and its work offered to workers, after at most `waitMs`, and in time for its leases. */
@@ -204,6 +230,7 @@ export class QueueMaintenance {
   #timersOf(name: string): QueueTimers {
     return getOrCreate(this.#timers, name, () => ({
       sweepAtMs: Number.POSITIVE_INFINITY,
+      pause: { endMs: 0, completedCount: 0 },
       deadLetterTimerId: null,
       clock: new ClockJumpDetector(),
       outage: { endMs: 0, token: -1 },
@@ -216,58 +243,80 @@ export class QueueMaintenance {
   }
 }
 
-/** Returns the next jobs whose delay or retention has ended, and the time until there are more. */
-function planSweep(
-  store: QueueStore,
-  queue: Queue,
-  context: ServiceContext,
-): { changed: Job[]; waitMs: number } {
+/** The jobs that a sweep changes, and the time until there are more. */
+interface SweepPlan {
+  readonly changed: Job[]
+  waitMs: number
+}
+
+/** Returns the jobs at the front of a stage that have no time left in it, as far as they fit in the plan. */
+function overdue(
+  plan: SweepPlan,
+  { jobs }: Queue,
+  stage: Job['stage'],
+  leftMsOf: (job: Job) => number,
+): Job[] {
+  return jobs.first(stage, STEP_JOBS_MAX - plan.changed.length, (job) => {
+    const leftMs = leftMsOf(job)
+    if (leftMs > 0) plan.waitMs = Math.min(plan.waitMs, leftMs)
+    return leftMs <= 0
+  })
+}
+
+/** Adds the next jobs whose retention has ended to a plan. */
+function planRetention(plan: SweepPlan, store: QueueStore, queue: Queue, context: ServiceContext): void {
   const { jobs } = queue
   const { settings } = queue.stored
+  const { changed } = plan
   const mustEvict = needsSpace(store, queue)
   const { wallMs } = context
   // Unlike the wall clock, this time does not jump forward if one broker's clock is wrong.
   const expiryMs = context.expiryMs?.() ?? wallMs
-  const changed: Job[] = []
-  let waitMs = Number.POSITIVE_INFINITY
-  /** Returns the jobs at the front of a stage that have no time left in it. */
-  const overdue = (stage: Job['stage'], leftMsOf: (job: Job) => number) =>
-    jobs.first(stage, STEP_JOBS_MAX - changed.length, (job) => {
-      const leftMs = leftMsOf(job)
-      if (leftMs > 0) waitMs = Math.min(waitMs, leftMs)
-      return leftMs <= 0
-    })
   /** Returns for how long a job that is past its retention stays readable. */
   const graceMsOf = ({ atMs }: Job) =>
     atMs > wallMs + CLOCK_SKEW_MS_MAX ? 0 : atMs + OUTCOME_GRACE_MS - wallMs
   /** Returns a job without its stored values. Only a deduplication ID keeps its row. */
   const remove = (job: Job): Job => {
     const holdsId = holdsDeduplicationId(job, settings, wallMs)
-    if (holdsId) waitMs = Math.min(waitMs, windowEndMs(job, settings) - wallMs)
-    return { ...job, stage: holdsId ? 'tombstone' : 'removed', payloadBytes: 0 }
+    if (holdsId) plan.waitMs = Math.min(plan.waitMs, windowEndMs(job, settings) - wallMs)
+    job.stage = holdsId ? 'tombstone' : 'removed'
+    job.payloadBytes = 0
+    return job
   }
-  for (const job of overdue('delayed', ({ atMs }) => atMs - wallMs)) changed.push(availableIn(job, 0, wallMs))
   for (const expired of EXPIRED_STAGES)
-    for (const job of overdue(expired, (each) => (mustEvict ? 0 : graceMsOf(each)))) changed.push(remove(job))
+    for (const job of overdue(plan, queue, expired, (each) => (mustEvict ? 0 : graceMsOf(each))))
+      changed.push(remove(job))
   for (const [stage, expired, pinned] of RETAINED_STAGES) {
+    if (jobs.count(stage) === 0) continue
     const { retentionMs, countMax } = retentionOf(settings, stage)
     let surplus = jobs.count(stage) - countMax
     // After the clock has stepped back, older jobs sort last. They must not displace the newest results.
     if (surplus > 0) surplus -= Math.min(countMax, jobs.countEndedAfter(stage, wallMs))
     surplus = Math.max(surplus, earlyExpiryCount(store, queue, stage))
-    for (const job of overdue(stage, ({ atMs }) => (surplus-- > 0 ? 0 : atMs + retentionMs - expiryMs))) {
+    for (const job of overdue(plan, queue, stage, ({ atMs }) =>
+      surplus-- > 0 ? 0 : atMs + retentionMs - expiryMs,
+    )) {
       if (jobs.dependencies.hasDependents(job.number)) changed.push({ ...job, stage: pinned })
       else if (graceMsOf(job) <= 0) changed.push(remove(job))
       else {
-        const keepsHash = job.isScheduled || holdsDeduplicationId(job, settings, wallMs)
-        changed.push({ ...job, stage: expired, hash: keepsHash ? job.hash : null })
-        waitMs = Math.min(waitMs, graceMsOf(job))
+        if (!job.isScheduled && !holdsDeduplicationId(job, settings, wallMs)) job.hash = null
+        job.stage = expired
+        changed.push(job)
+        plan.waitMs = Math.min(plan.waitMs, graceMsOf(job))
       }
     }
   }
-  for (const job of overdue('tombstone', (tombstone) => windowEndMs(tombstone, settings) - wallMs))
+  for (const job of overdue(
+    plan,
+    queue,
+    'tombstone',
+    (tombstone) => windowEndMs(tombstone, settings) - wallMs,
+  ))
     changed.push({ ...job, stage: 'removed' })
-  return { changed, waitMs: changed.length === STEP_JOBS_MAX ? 0 : waitMs }
+}
+
+function isShortOfSpace(store: QueueStore, queue: Queue): boolean {
+  return needsSpace(store, queue) || earlyExpiryCount(store, queue, 'completed') > 0
 }
 
 /**

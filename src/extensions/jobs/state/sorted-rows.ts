@@ -1,8 +1,9 @@
 import { rowsOf } from './row-fields.ts'
 
 const BLOCK_BYTES_MAX = 8 * 1024
-/** A sole block grows and shrinks with its rows, but not below this size. */
-const BLOCK_BYTES_MIN = 256
+const FIRST_BLOCK_BYTES = 256
+/** A sole block grows and shrinks with its rows, but not below this size, so that a batch of rows needs no allocation. */
+const SHRUNK_BLOCK_BYTES_MIN = 1024
 /** The number of adjacent blocks that share their rows before one is added or removed, as in a B*-tree. */
 const WINDOW_BLOCKS = 12
 /** How full blocks may be after they have shared their rows. They are then at least 11/12 of this full. */
@@ -15,6 +16,8 @@ interface Block {
   bytes: Buffer
   /** The same memory as `bytes`. */
   view: DataView
+  /** The position of the first row. Most rows leave from the front, which then moves no others. */
+  start: number
   /** The position after the last row. */
   end: number
 }
@@ -28,7 +31,7 @@ export class SortedRows {
   readonly #keyBytes: number
   readonly #rowBytes: number
   /** The blocks in key order. Only a sole block can be empty. */
-  readonly #blocks: Block[] = [emptyBlock(BLOCK_BYTES_MIN)]
+  readonly #blocks: Block[] = [emptyBlock(FIRST_BLOCK_BYTES)]
   /** The block and the position in it that `#seek` found. */
   #index = 0
   #position = 0
@@ -54,19 +57,12 @@ export class SortedRows {
     countMax: number,
     decode: (view: DataView, position: number) => Row | undefined,
   ): Row[] {
-    this.#seek(key)
     const rows: Row[] = []
-    for (
-      let index = this.#index, position = this.#position;
-      index < this.#blocks.length;
-      index++, position = 0
-    )
-      for (const { view, end } = this.#blocks[index]!; position < end; position += this.#rowBytes) {
-        if (rows.length >= countMax || compare(view, position, key, 0, prefixBytes) !== 0) return rows
-        const row = decode(view, position)
-        if (row === undefined) return rows
-        rows.push(row)
-      }
+    this.scan(key, 1, (view, position) => {
+      const isInRange = rows.length < countMax && compare(view, position, key, 0, prefixBytes) === 0
+      const row = isInRange ? decode(view, position) : undefined
+      return row !== undefined && rows.push(row) < countMax
+    })
     return rows
   }
 
@@ -79,11 +75,11 @@ export class SortedRows {
     const step = direction * this.#rowBytes
     let position = this.#position + Math.min(0, step)
     for (let index = this.#index, block = this.#blocks[index]; block !== undefined; ) {
-      for (const { view, end } = block; position >= 0 && position < end; position += step)
+      for (const { view, start, end } = block; position >= start && position < end; position += step)
         if (!visit(view, position)) return false
       index += direction
       block = this.#blocks[index]
-      position = step > 0 ? 0 : (block?.end ?? 0) + step
+      position = step > 0 ? (block?.start ?? 0) : (block?.end ?? 0) + step
     }
     return true
   }
@@ -94,7 +90,7 @@ export class SortedRows {
     let index = this.#index
     let bytes = -this.#position
     this.#seek(end)
-    while (index < this.#index) bytes += this.#blocks[index++]!.end
+    for (; index < this.#index; index++) bytes += this.#blocks[index]!.end - this.#blocks[index + 1]!.start
     return (bytes + this.#position) / this.#rowBytes
   }
 
@@ -112,63 +108,75 @@ export class SortedRows {
   }
 
   clear(): void {
-    this.#blocks.splice(0, this.#blocks.length, emptyBlock(BLOCK_BYTES_MIN))
+    this.#blocks.splice(0, this.#blocks.length, emptyBlock(FIRST_BLOCK_BYTES))
   }
 
   /** Removes the row with this key, if there is one. */
   delete(key: DataView): void {
     if (!this.#seek(key)) return
     const block = this.#blocks[this.#index]!
-    block.bytes.copyWithin(this.#position, this.#position + this.#rowBytes, block.end)
-    block.end -= this.#rowBytes
-    if (this.#blocks.length > 1) this.#redistribute(block.end === 0)
-    else if (block.bytes.length > Math.max(BLOCK_BYTES_MIN, 4 * block.end))
-      resize(block, block.bytes.length / 2)
+    if (this.#position === block.start) block.start += this.#rowBytes
+    else {
+      block.bytes.copyWithin(this.#position, this.#position + this.#rowBytes, block.end)
+      block.end -= this.#rowBytes
+    }
+    const usedBytes = block.end - block.start
+    if (this.#blocks.length > 1) this.#redistribute(usedBytes === 0)
+    else if (block.bytes.length > Math.max(SHRUNK_BLOCK_BYTES_MIN, 4 * usedBytes))
+      moveRows(block, emptyBlock(block.bytes.length / 2))
   }
 
-  /** Finds where a key is or belongs, and returns whether it exists. */
+  /**
+   * Finds where a key is or belongs, and returns whether it exists. It first tries the previous position and its
+   * neighbour, because jobs mostly arrive and leave in order.
+   */
   #seek(key: DataView, at = 0): boolean {
-    if (!this.#seekNearby(key, at)) this.#bisect(key, at)
-    const { view, end } = this.#blocks[this.#index]!
-    return this.#position < end && compare(view, this.#position, key, at, this.#keyBytes) === 0
-  }
-
-  /** Tries the previous position and the row after it, because jobs mostly arrive and leave in order. */
-  #seekNearby(key: DataView, at: number): boolean {
     const block = this.#blocks[this.#index]
-    if (block === undefined || block.end === 0) return false
-    const position = Math.min(this.#position, block.end - this.#rowBytes)
-    const order = compare(block.view, position, key, at, this.#keyBytes)
-    this.#position = order < 0 ? position + this.#rowBytes : position
-    if (order >= 0) return order === 0
-    if (this.#position === block.end) return this.#index === this.#blocks.length - 1
-    return compare(block.view, this.#position, key, at, this.#keyBytes) >= 0
+    if (block === undefined || block.start === block.end) return this.#bisect(key, at)
+    const position = Math.max(block.start, Math.min(this.#position, block.end - this.#rowBytes))
+    const side = compare(block.view, position, key, at, this.#keyBytes)
+    this.#position = position
+    if (side === 0) return true
+    const neighbour = position - side * this.#rowBytes
+    const isOutside = neighbour < block.start || neighbour === block.end
+    if (isOutside && this.#index !== (side > 0 ? 0 : this.#blocks.length - 1)) return this.#bisect(key, at)
+    const neighbourSide = isOutside ? -side : compare(block.view, neighbour, key, at, this.#keyBytes)
+    if (neighbourSide === side) return this.#bisect(key, at)
+    this.#position = neighbourSide === 0 ? neighbour : Math.max(position, neighbour)
+    return neighbourSide === 0
   }
 
-  #bisect(key: DataView, at: number): void {
+  #bisect(key: DataView, at: number): boolean {
     let index = 0
     for (let last = this.#blocks.length - 1; index < last; ) {
       const middle = (index + last + 1) >>> 1
-      if (compare(this.#blocks[middle]!.view, 0, key, at, this.#keyBytes) <= 0) index = middle
+      const { view, start } = this.#blocks[middle]!
+      if (compare(view, start, key, at, this.#keyBytes) <= 0) index = middle
       else last = middle - 1
     }
-    const { view, end } = this.#blocks[index]!
+    const { view, start, end } = this.#blocks[index]!
+    this.#index = index
     let row = 0
-    for (let rowEnd = end / this.#rowBytes; row < rowEnd; ) {
+    for (let rowEnd = (end - start) / this.#rowBytes; row < rowEnd; ) {
       const middle = (row + rowEnd) >>> 1
-      if (compare(view, middle * this.#rowBytes, key, at, this.#keyBytes) < 0) row = middle + 1
+      this.#position = start + middle * this.#rowBytes
+      const side = compare(view, this.#position, key, at, this.#keyBytes)
+      if (side === 0) return true
+      if (side < 0) row = middle + 1
       else rowEnd = middle
     }
-    this.#index = index
-    this.#position = row * this.#rowBytes
+    this.#position = start + row * this.#rowBytes
+    return false
   }
 
   /** Ensures that a new row fits where `#seek` points, which may then be in another block. */
   #makeSpace(source: DataView, at: number): void {
     const block = this.#blocks[this.#index]!
     if (block.end + this.#rowBytes <= block.bytes.length) return
-    if (block.bytes.length < BLOCK_BYTES_MAX) resize(block, 2 * block.bytes.length)
-    else if (block === this.#blocks.at(-1) && this.#position === block.end) {
+    if (block.start > 0 || block.bytes.length < BLOCK_BYTES_MAX) {
+      this.#position -= block.start
+      moveRows(block, block.start > 0 ? block : emptyBlock(2 * block.bytes.length))
+    } else if (block === this.#blocks.at(-1) && this.#position === block.end) {
       // Ascending keys leave full blocks behind.
       this.#index = this.#blocks.push(emptyBlock()) - 1
       this.#position = 0
@@ -183,40 +191,49 @@ export class SortedRows {
     const blocks = this.#blocks
     const first = Math.max(0, Math.min(this.#index - WINDOW_BLOCKS / 2, blocks.length - WINDOW_BLOCKS))
     const oldCount = Math.min(WINDOW_BLOCKS, blocks.length)
-    let rowCount = 0
-    for (let index = first; index < first + oldCount; index++) rowCount += blocks[index]!.end / this.#rowBytes
+    let usedBytes = 0
+    for (let index = first; index < first + oldCount; index++)
+      usedBytes += blocks[index]!.end - blocks[index]!.start
+    const rowCount = usedBytes / this.#rowBytes
     const count = Math.ceil(rowCount / Math.floor(Math.floor(BLOCK_BYTES_MAX / this.#rowBytes) * FILL_MAX))
     if (count >= oldCount && !isRequired) return
     let position = 0
-    for (const { bytes, end } of blocks.slice(first, first + oldCount))
-      position += bytes.copy(SCRATCH, position, 0, end)
+    for (const { bytes, start, end } of blocks.slice(first, first + oldCount))
+      position += bytes.copy(SCRATCH, position, start, end)
     if (count > oldCount) blocks.splice(first, 0, emptyBlock())
     else blocks.splice(first, oldCount - count)
     const startOf = (index: number) => Math.floor((rowCount * index) / count) * this.#rowBytes
-    for (const [index, block] of blocks.slice(first, first + count).entries())
+    for (const [index, block] of blocks.slice(first, first + count).entries()) {
+      block.start = 0
       block.end = SCRATCH.copy(block.bytes, 0, startOf(index), startOf(index + 1))
+    }
   }
 }
 
 function emptyBlock(byteLength = BLOCK_BYTES_MAX): Block {
   const bytes = Buffer.allocUnsafeSlow(byteLength)
-  return { bytes, view: rowsOf(bytes), end: 0 }
+  return { bytes, view: rowsOf(bytes), start: 0, end: 0 }
 }
 
-function resize(block: Block, byteLength: number): void {
-  const { bytes, view } = emptyBlock(byteLength)
-  block.bytes.copy(bytes, 0, 0, block.end)
+/** Moves a block's rows to the start of this memory, which becomes the block's. */
+function moveRows(block: Block, { bytes, view }: Block): void {
+  block.end = block.bytes.copy(bytes, 0, block.start, block.end)
+  block.start = 0
   block.bytes = bytes
   block.view = view
 }
 
-/** Compares `length` bytes. For short keys, this is several times faster than `Buffer.compare`. */
+/** Compares `length` bytes, and returns -1, 0 or 1. For short keys, this is several times faster than `Buffer.compare`. */
 function compare(view: DataView, position: number, key: DataView, at: number, length: number): number {
   let index = 0
-  while (index + 4 <= length && view.getInt32(position + index) === key.getInt32(at + index)) index += 4
+  for (; index + 4 <= length; index += 4) {
+    const word = view.getInt32(position + index)
+    const keyWord = key.getInt32(at + index)
+    if (word !== keyWord) return word >>> 0 < keyWord >>> 0 ? -1 : 1
+  }
   for (; index < length; index++) {
     const difference = view.getUint8(position + index) - key.getUint8(at + index)
-    if (difference !== 0) return difference
+    if (difference !== 0) return difference < 0 ? -1 : 1
   }
   return 0
 }
