@@ -3,7 +3,6 @@ import {
   LEGACY_SESSION,
   type LegacySessionCodec,
 } from '../../../state-machine/service/requests/legacy-sessions.ts'
-import { packReply, unpackReply } from '../../../state-machine/service/requests/session-request.ts'
 
 const RECEIPT_KEY = Buffer.from('r')
 const codec = messagePackCodec<{ sender: string; sequence: number; result: unknown; timeline?: number }>()
@@ -11,8 +10,7 @@ const codec = messagePackCodec<{ sender: string; sequence: number; result: unkno
 /** Below feature level 2, a broker's session is a MessagePack map in a record with the key `r`. */
 export const BATCH_RECEIPTS: Pick<LegacySessionCodec<Buffer>, 'encodeSession' | 'decodeSession'> = {
   encodeSession({ sender, sequence, timeline, replies }) {
-    const { reply } = replies[0]!
-    const receipt = { sender, sequence, result: reply === null ? null : unpackReply(reply) }
+    const receipt = { sender, sequence, result: replies[0]![2] }
     return {
       key: RECEIPT_KEY,
       value: codec.encode(timeline === 0 ? receipt : { ...receipt, timeline }).value,
@@ -22,7 +20,7 @@ export const BATCH_RECEIPTS: Pick<LegacySessionCodec<Buffer>, 'encodeSession' | 
     const receipt = key?.equals(RECEIPT_KEY) ? codec.decode(null, value) : null
     if (receipt === null) return null
     const { sender, sequence, result, timeline = 0 } = receipt
-    const replies = [{ part: '', requestHash: '', reply: result === null ? null : packReply(result) }]
+    const replies = [['', '', result]] as const
     return { ...LEGACY_SESSION, type: 'broker', sender, sequence, timeline, replies }
   },
 }

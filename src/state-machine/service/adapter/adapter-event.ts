@@ -50,13 +50,11 @@ const SESSION_TYPES = ['key', 'slot', 'broker', 'items'] as const
  */
 export type SessionType = (typeof SESSION_TYPES)[number]
 
-/** The stored reply to one part of a request. */
-export interface SessionReply {
-  readonly part: string
-  readonly requestHash: string
-  /** Latin-1 text. Null if the reply was deferred, too large or discarded. */
-  readonly reply: string | null
-}
+/**
+ * The reply to one part of a request, or null if it was deferred, too large or discarded. The reply to an Idempotency-Key
+ * is a borrowed Buffer of MessagePack, because its size is charged to the user.
+ */
+export type SessionReply = readonly [part: string, requestHash: string, reply: unknown]
 
 /** Stores replies for retries, and removes those of the sender's earlier request. Only `items` has several. */
 export interface SessionEvent {
@@ -166,6 +164,7 @@ export type AdapterEvent<Event> =
  */
 const INTERNAL_HEADERS: readonly RecordHeader[] = [{ key: 'adapter', value: null }]
 
+const SESSION_RECORD = 14
 const VALUE_BLOCK_TYPE = 21
 
 const packr = new Packr({ useRecords: false })
@@ -197,7 +196,10 @@ export function adapterCodec<Event>(codec: LegacySessionCodec<Event>): EventCode
         throw new RangeError(
           'a record in the internal topic of a built-in service (such as locks or webhooks) has no value',
         )
-      const internal = decodeFields(packr.unpack(value) as unknown[])
+      // A broker's reply is retained, with any Buffers in it.
+      const internal = decodeFields(
+        packr.unpack(value[1] === SESSION_RECORD ? Buffer.from(value) : value) as unknown[],
+      )
       return internal === null ? null : { internal, event: null }
     },
   }
@@ -248,13 +250,8 @@ function encodeFields(event: InternalEvent): unknown[] {
       return [5, ...encodePartitionId(event.source), event.offset, event.missed]
     case 'session': {
       if (event.isLegacy) return encodeLegacyReply(event)
-      const { type, user, sender, sequence, atMs, timeline } = event
-      const replies = event.replies.map(({ part, requestHash, reply }) => [
-        part,
-        requestHash,
-        reply === null ? null : Buffer.from(reply, 'latin1'),
-      ])
-      return [14, SESSION_TYPES.indexOf(type), user, sender, sequence, atMs, timeline, replies]
+      const { type, user, sender, sequence, atMs, timeline, replies } = event
+      return [SESSION_RECORD, SESSION_TYPES.indexOf(type), user, sender, sequence, atMs, timeline, replies]
     }
     case 'key-receipts':
       return [13, event.user, event.rows]
@@ -316,13 +313,8 @@ function decodeFields(fields: unknown[]): InternalEvent | null {
     }
     case 13:
       return { kind: 'key-receipts', user: fields[1] as string, rows: Buffer.from(fields[2] as Buffer) }
-    case 14: {
-      const [, typeIndex, user, sender, sequence, atMs, timeline, parts] = fields as EncodedSession
-      const replies = parts.map(([part, requestHash, reply]) => ({
-        part,
-        requestHash,
-        reply: reply?.toString('latin1') ?? null,
-      }))
+    case SESSION_RECORD: {
+      const [, typeIndex, user, sender, sequence, atMs, timeline, replies] = fields as EncodedSession
       const type = SESSION_TYPES[typeIndex]!
       return { kind: 'session', type, user, sender, sequence, atMs, timeline, isLegacy: false, replies }
     }
@@ -344,7 +336,7 @@ function decodeFields(fields: unknown[]): InternalEvent | null {
 }
 
 type EncodedReceipts = [string, string, number, boolean, string, unknown]
-type EncodedSession = [14, number, string, string, number, number, number, [string, string, Buffer | null][]]
+type EncodedSession = [number, number, string, string, number, number, number, SessionReply[]]
 type EncodedTarget = [number, number, number, number]
 type EncodedRecord = [Buffer | null, Buffer | null, [string, Buffer | null][]?]
 

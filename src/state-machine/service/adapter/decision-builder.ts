@@ -1,6 +1,7 @@
 import { type DecisionContext, EMPTY_DECISION, SHARED_BATCH_BYTES_MAX } from '../../state-machine.ts'
 import { effectRecordBytes, type OutputBuffer } from '../output-buffer/output-buffer.ts'
 import type { IdempotencyStore } from '../requests/idempotency-store.ts'
+import type { SessionTable } from '../requests/session-table.ts'
 import type { Effect, ServiceContext, ServiceDecision } from '../service-machine.ts'
 import { toValueBlocks } from '../values/value-block.ts'
 import type { ValueStore } from '../values/value-store.ts'
@@ -12,6 +13,7 @@ import type { ServiceContextFactory } from './service-context-factory.ts'
 interface DecisionBuilderOptions<Command, Reply> {
   readonly outputBuffer: OutputBuffer
   readonly idempotency: IdempotencyStore<Command, Reply>
+  readonly sessions: SessionTable
   readonly values: ValueStore | null
   readonly contextFactory: ServiceContextFactory
   readonly poisonPills: PoisonPills
@@ -41,13 +43,12 @@ export class DecisionBuilder<Command, Event, Reply> {
     decision: ServiceDecision<Command, Event, Reply>,
     context: DecisionContext,
   ): AdapterDecision<Command, Event, Reply> {
-    const { idempotency, values: valueStore } = this.#options
+    const { idempotency, sessions, values: valueStore } = this.#options
     const { timers = NONE, effects = NONE, values, itemReplies, next } = decision
-    const events: AdapterEvent<Event>[] = []
-    for (const event of decision.events) events.push({ internal: null, event })
+    const events = decision.events.map((event): AdapterEvent<Event> => ({ internal: null, event }))
     if (values !== undefined)
       for (const internal of toValueBlocks(values)) events.push({ internal, event: null })
-    const internal = itemReplies && idempotency.itemsEvent(itemReplies, context)
+    const internal = itemReplies && sessions.itemsEvent(itemReplies, context)
     if (internal) events.push({ internal, event: null })
     let replies = decision.replies ?? NONE
     if (replies.length > 0 && idempotency.hasPending)

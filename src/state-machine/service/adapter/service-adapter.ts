@@ -145,6 +145,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
     this.decisions = new DecisionBuilder({
       outputBuffer: this.outputBuffer,
       idempotency: this.#idempotency,
+      sessions: this.#sessions,
       contextFactory: this.contextFactory,
       values,
       poisonPills,

@@ -94,7 +94,7 @@ test('stores a reply with many repeated values compactly', () => {
   store.storeReplies([{ requestId: 1, reply }], events, fakeServiceContext())
   const event = events[0]!.internal as SessionEvent
   sessions.apply(event)
-  expect(event.replies[0]!.reply!.length).toBeLessThan(50_000)
+  expect((event.replies[0]![2] as Buffer).length).toBeLessThan(50_000)
   expect(store.find(request, 0)).toEqual(reply)
 })
 

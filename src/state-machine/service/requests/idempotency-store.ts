@@ -1,3 +1,4 @@
+import { Packr } from 'msgpackr'
 import type { HttpResponse } from '../../../endpoint/http-route.ts'
 import {
   createIdempotencyProblem,
@@ -7,13 +8,12 @@ import {
 import { ANONYMOUS } from '../../../model/security/access-control.ts'
 import type { DecisionContext, RequestReply } from '../../state-machine.ts'
 import type { ClientCommand } from '../adapter/adapter-command.ts'
-import type { AdapterEvent, SessionEvent, SessionReply } from '../adapter/adapter-event.ts'
-import type { ItemReplies, ServiceMachine } from '../service-machine.ts'
-import { SESSIONS_LEVEL } from './legacy-sessions.ts'
+import type { AdapterEvent, SessionEvent } from '../adapter/adapter-event.ts'
+import type { ServiceMachine } from '../service-machine.ts'
 import { receiptHashes } from './receipt-hashes.ts'
 import type { ReceiptStore } from './receipt-store.ts'
-import { packReply, requestOfKey, type SessionRequest, unpackReply } from './session-request.ts'
-import type { SessionId, SessionTable } from './session-table.ts'
+import { requestOfKey, type SessionRequest } from './session-request.ts'
+import type { SessionTable } from './session-table.ts'
 
 /** The reply to a command that was rejected because of its Idempotency-Key. */
 export interface IdempotencyRejection {
@@ -33,6 +33,9 @@ export type RetryRejection = IdempotencyRejection | typeof REPLIES_LOST | typeof
 const BROKER_REPLY_BYTES_MAX = 32 * 1024
 /** A slot stores 66 bits of a request's hash, which only has to reveal a client that reuses a sequence number. */
 const SLOT_HASH_LENGTH = 11
+
+/** Encodes repeated references only once. A reply with a thousand checks of one rate limit would not fit otherwise. */
+const packr = new Packr({ useRecords: false, structuredClone: true })
 
 /**
  * Deduplicates the commands of a partition, so that a retry gets the original reply (IETF draft
@@ -91,7 +94,10 @@ export class IdempotencyStore<Command, Reply> {
     if (stored === undefined) return (hashes && this.#receipts!.find(user, hashes)) ?? undefined
     if (stored.requestHash !== requestHash && stored.requestHash !== shortHashOf(request))
       return reject(request, 'reused')
-    return stored.reply === null ? reject(request, 'response-lost') : (unpackReply(stored.reply) as Reply)
+    if (stored.reply === null) return reject(request, 'response-lost')
+    return (
+      request.type === 'broker' ? stored.reply : packr.unpack(Buffer.from(stored.reply as string, 'latin1'))
+    ) as Reply
   }
 
   /** Registers a request that `find` does not know as pending. Returns a rejection if it must not run. */
@@ -132,46 +138,27 @@ export class IdempotencyStore<Command, Reply> {
       if (this.#deferred.size > 0) this.#deferred.delete(idOf(request))
       const isBroker = request.type === 'broker'
       if (entry.isInterim || (isBroker && entry.isRepeatable && !request.followsFailure)) return entry
-      const isTooLarge = isBroker && spend(BROKER_REPLY_BYTES_MAX, reply) < 0
       const internal = request.hasReceipt
         ? this.#receipts!.eventFor(request.user, request.hashes!, reply, context.wallMs)
-        : this.#replyEvent(request, isTooLarge ? null : packReply(reply), context)
+        : this.#replyEvent(request, isBroker ? withinLimit(reply) : packr.pack(reply), context)
       if (internal !== null) events.push({ internal, event: null })
       return { requestId, reply }
     })
   }
 
-  /** Returns the event that stores the replies to items, or null if their user lacks the memory. */
-  itemsEvent({ user, sender, replies }: ItemReplies, context: DecisionContext): SessionEvent | null {
-    const parts = Array.from(replies, ([part, reply]) => ({ part, requestHash: '', reply }))
-    const event = this.#event({ type: 'items', user: user ?? '', sender }, 0, parts, context)
-    return this.#sessions.fits(event) ? event : null
-  }
-
-  #replyEvent(request: SessionRequest, reply: string | null, context: DecisionContext): SessionEvent {
-    const requestHash = this.#isLegacy(context) ? request.requestHash : shortHashOf(request)
-    return this.#event(request, request.sequence, [{ part: request.part, requestHash, reply }], context)
-  }
-
-  #event(id: SessionId, sequence: number, replies: SessionReply[], context: DecisionContext): SessionEvent {
-    const { type, user, sender } = id
-    const { timeline } = this.#sessions
-    const isLegacy = this.#isLegacy(context)
-    return {
-      kind: 'session',
-      type,
-      user,
-      sender,
-      sequence,
-      atMs: context.wallMs,
-      timeline,
-      isLegacy,
-      replies,
-    }
-  }
-
-  #isLegacy({ featureLevel }: DecisionContext): boolean {
-    return featureLevel < SESSIONS_LEVEL && this.#sessions.isLegacy
+  #replyEvent(
+    request: SessionRequest,
+    reply: unknown,
+    { wallMs, featureLevel }: DecisionContext,
+  ): SessionEvent {
+    const requestHash = this.#sessions.isLegacyAt(featureLevel) ? request.requestHash : shortHashOf(request)
+    return this.#sessions.eventFor(
+      request,
+      request.sequence,
+      [[request.part, requestHash, reply]],
+      wallMs,
+      featureLevel,
+    )
   }
 }
 
@@ -186,6 +173,10 @@ function shortHashOf({ type, requestHash }: SessionRequest): string {
 
 function idOf({ type, user, sender, sequence, part }: SessionRequest): string {
   return JSON.stringify([type, user, sender, sequence, part])
+}
+
+function withinLimit(reply: unknown): unknown {
+  return spend(BROKER_REPLY_BYTES_MAX, reply) < 0 ? null : reply
 }
 
 /** Subtracts the lengths of a value's strings and Buffers from `bytes`. Stops when the result is negative. */

@@ -24,26 +24,18 @@ export const LEGACY_SESSION = {
   isLegacy: true,
 } as const
 
-type ReplyFields = [
-  type: 6,
-  key: string,
-  requestHash: string,
-  atMs: number,
-  reply: Buffer | null,
-  user: string,
-]
+type ReplyFields = [type: 6, key: string, requestHash: string, atMs: number, reply: unknown, user: string]
 
 /** Returns the fields of the internal event that stores the reply to a key or in a slot. */
 export function encodeLegacyReply({ type, user, sender, atMs, replies }: SessionEvent): ReplyFields {
-  const { part, requestHash, reply } = replies[0]!
+  const [part, requestHash, reply] = replies[0]!
   const key = type === 'slot' ? `${SLOT_PREFIX}${sender}:${part}` : part
-  return [6, key, requestHash, atMs, reply === null ? null : Buffer.from(reply, 'latin1'), user]
+  return [6, key, requestHash, atMs, reply, user]
 }
 
 /** Reverses `encodeLegacyReply`. */
 export function decodeLegacyReply(fields: unknown[]): SessionEvent {
   const [, key, requestHash, atMs, reply, user] = fields as ReplyFields
   const { type, sender, sequence, part } = requestOfKey(user, { key, requestHash })
-  const replies = [{ part, requestHash, reply: reply?.toString('latin1') ?? null }]
-  return { ...LEGACY_SESSION, type, user, sender, sequence, atMs, replies }
+  return { ...LEGACY_SESSION, type, user, sender, sequence, atMs, replies: [[part, requestHash, reply]] }
 }

@@ -1,4 +1,3 @@
-import { Packr } from 'msgpackr'
 import { type IdempotencyKey, SLOT_KEY } from '../../../endpoint/idempotency-key.ts'
 import type { SessionId } from './session-table.ts'
 
@@ -18,9 +17,6 @@ export interface SessionRequest extends SessionId {
 /** The start of an Idempotency-Key that names a slot. */
 export const SLOT_PREFIX = 'millrace-slot:'
 
-/** Encodes repeated references only once. A reply with a thousand checks of one rate limit would not fit otherwise. */
-const packr = new Packr({ useRecords: false, structuredClone: true })
-
 /** Returns the request that a user's Idempotency-Key identifies. */
 export function requestOfKey(user: string, { key, requestHash }: IdempotencyKey): SessionRequest {
   const slot = SLOT_KEY.exec(key)
@@ -28,14 +24,4 @@ export function requestOfKey(user: string, { key, requestHash }: IdempotencyKey)
   const sender = slot[1]!
   const part = key.slice(SLOT_PREFIX.length + sender.length + 1)
   return { type: 'slot', user, sender, sequence: Number(slot[2]), part, requestHash }
-}
-
-/** Returns a reply's MessagePack as a Latin-1 string, because a small Buffer would retain its 8 KiB pool slab. */
-export function packReply(reply: unknown): string {
-  return packr.pack(reply).toString('latin1')
-}
-
-/** Reverses `packReply`. */
-export function unpackReply(packed: string): unknown {
-  return packr.unpack(Buffer.from(packed, 'latin1'))
 }

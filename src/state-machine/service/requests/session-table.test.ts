@@ -84,7 +84,9 @@ describe("a broker's session", () => {
     send(1, 'secret')
     expect(load(log, 1).send(1, 'again')).toEqual(REPLIES_LOST)
     submit({ kind: 'discard-replies' })
-    expect(JSON.stringify([...adapter.checkpoint()])).not.toContain('secret')
+    expect([...adapter.checkpoint()]).toMatchObject([
+      { internal: { sequence: 1, replies: [['', '', null]] } },
+    ])
     expect(load(log).send(1, 'again')).toEqual(REPLIES_LOST)
   })
 
@@ -126,11 +128,7 @@ describe('a slot', () => {
 it("keeps a user's newest items, restarts their retention on a new leader, and then frees their memory", () => {
   const { responses } = unlimitedMemory()
   const table = new SessionTable(responses)
-  const replies = Array.from({ length: ITEMS_MAX + 1 }, (_, item) => ({
-    part: `${item}`,
-    requestHash: '',
-    reply: 'ok',
-  }))
+  const replies = Array.from({ length: ITEMS_MAX + 1 }, (_, item) => [`${item}`, '', 'ok'] as const)
   const session = { type: 'items', user: 'ann', sender: 'q', sequence: 0 } as const
   table.apply({
     kind: 'session',

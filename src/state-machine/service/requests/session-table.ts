@@ -1,14 +1,21 @@
 import { textBytes } from '../../../base/byte-account.ts'
 import { getOrCreate, sumBy } from '../../../base/collections.ts'
 import type { MemoryAccount, MemoryPool } from '../../../base/memory-pool.ts'
+import type { DecisionContext } from '../../state-machine.ts'
 import { StateMap } from '../../state-map.ts'
 import type { InternalEvent, SessionEvent, SessionReply, SessionType } from '../adapter/adapter-event.ts'
+import type { ItemReplies } from '../service-machine.ts'
+import { SESSIONS_LEVEL } from './legacy-sessions.ts'
 import { RetiredSlots } from './retired-slots.ts'
 
 /** Identifies a session. Each user has its own senders of each type. */
 export type SessionId = Pick<SessionEvent, 'type' | 'user' | 'sender'>
 
-interface StoredReply extends SessionReply {
+interface StoredReply {
+  readonly part: string
+  readonly requestHash: string
+  /** MessagePack becomes a Latin-1 string, because a small Buffer would retain its entire 8 KiB pool slab. */
+  readonly reply: unknown
   readonly atMs: number
 }
 
@@ -54,8 +61,8 @@ const RESOURCES = { key: 'the store for keys without a slot', items: 'the list o
  */
 export class SessionTable {
   /** False once the log has a session in the format of feature level 2, which proves that level (ADR 140). */
-  isLegacy = true
-  readonly timeline: number
+  #isLegacy = true
+  readonly #timeline: number
   readonly #memory: MemoryPool
   /** The sessions by type, user and sender, least recently used first. */
   readonly #sessions: Record<SessionType, Map<string, StateMap<string, StoredSession>>> = {
@@ -73,7 +80,7 @@ export class SessionTable {
   /** `timeline` increases whenever the log may have lost committed events. */
   constructor(memory: MemoryPool, timeline = 0) {
     this.#memory = memory
-    this.timeline = timeline
+    this.#timeline = timeline
     this.#retired = new RetiredSlots(memory)
   }
 
@@ -82,7 +89,7 @@ export class SessionTable {
   }
 
   /** Returns the stored reply to a part of a request, unless it was replaced or has expired. */
-  find(id: SessionId, sequence: number, part: string, nowMs: number): SessionReply | undefined {
+  find(id: SessionId, sequence: number, part: string, nowMs: number): StoredReply | undefined {
     const session = this.#get(id)
     const stored = session?.sequence === sequence ? session.replies.get(part) : undefined
     return stored === undefined || this.#isExpired(id.type, stored.atMs, nowMs) ? undefined : stored
@@ -90,7 +97,7 @@ export class SessionTable {
 
   /** See `ServiceContext.itemReplyOf`. */
   itemReplyOf(user: string | null, sender: string, item: string, nowMs: number): string | undefined {
-    return this.find({ type: 'items', user: user ?? '', sender }, 0, item, nowMs)?.reply ?? undefined
+    return this.find({ type: 'items', user: user ?? '', sender }, 0, item, nowMs)?.reply as string | undefined
   }
 
   /** Returns why a request without a stored reply must not run, or null if it is new. */
@@ -113,10 +120,44 @@ export class SessionTable {
     return this.#memoryOf(id).rejection(REPLY_BYTES)
   }
 
-  /** Returns true if the user has the memory for an event with items. */
-  fits(event: SessionEvent): boolean {
-    this.removeExpired(event.atMs)
-    return this.#memoryOf(event).fits(ITEMS_BYTES + sumBy(event.replies, (reply) => bytesOf(event, reply)))
+  /** Returns whether sessions must still be written in the previous release's formats. */
+  isLegacyAt(featureLevel: number): boolean {
+    return this.#isLegacy && featureLevel < SESSIONS_LEVEL
+  }
+
+  /** Returns the event that stores replies. A checkpoint passes no feature level. */
+  eventFor(
+    id: SessionId,
+    sequence: number,
+    replies: SessionReply[],
+    atMs: number,
+    featureLevel = 0,
+  ): SessionEvent {
+    const { type, user, sender } = id
+    const isLegacy = this.isLegacyAt(featureLevel)
+    return {
+      kind: 'session',
+      type,
+      user,
+      sender,
+      sequence,
+      atMs,
+      timeline: this.#timeline,
+      isLegacy,
+      replies,
+    }
+  }
+
+  /** Returns the event that stores the replies to items, or null if their user lacks the memory. */
+  itemsEvent(
+    { user, sender, replies }: ItemReplies,
+    { wallMs, featureLevel }: DecisionContext,
+  ): SessionEvent | null {
+    this.removeExpired(wallMs)
+    const id = { type: 'items', user: user ?? '', sender } as const
+    const parts = Array.from(replies, ([item, reply]): SessionReply => [item, '', reply])
+    const bytes = ITEMS_BYTES + sumBy(parts, ([item]) => ITEM_BYTES + textBytes(item))
+    return this.#memoryOf(id).fits(bytes) ? this.eventFor(id, 0, parts, wallMs, featureLevel) : null
   }
 
   #memoryOf({ type, user }: SessionId): MemoryAccount {
@@ -127,7 +168,7 @@ export class SessionTable {
   #retireIdleSlots(user: string, nowMs: number): void {
     let count = 0
     for (const [, slot] of this.#sessions.slot.get(user)?.entries() ?? []) {
-      const [, { atMs }] = [...slot.replies.entries()].at(-1)!
+      const { atMs } = repliesOf(slot).at(-1)!
       if (count++ === RETIREMENTS_MAX || Math.abs(nowMs - atMs) < SLOT_RETENTION_MS_MIN) return
       this.#remove(slot)
       this.#retired.add(user, slot.sender, slot.sequence, atMs)
@@ -148,7 +189,7 @@ export class SessionTable {
 
   #store(event: SessionEvent): void {
     const { type, user, sender, sequence, atMs } = event
-    this.isLegacy &&= event.isLegacy
+    this.#isLegacy &&= event.isLegacy
     const sessions = getOrCreate(this.#sessions[type], user, () => new StateMap())
     let session = sessions.get(sender)
     if (session !== undefined && sequence < session.sequence) return
@@ -167,8 +208,9 @@ export class SessionTable {
       sessions.set(sender, session)
     }
     // A restore or an unsafe recovery may have lost the events with which an erasure discarded the replies.
-    const isDiscarded = type === 'broker' && event.timeline !== this.timeline
-    for (const { part, requestHash, reply } of event.replies) {
+    const isDiscarded = type === 'broker' && event.timeline !== this.#timeline
+    for (const [part, requestHash, value] of event.replies) {
+      const reply = isPacked(type) && value !== null ? (value as Buffer).toString('latin1') : value
       const stored = { part, requestHash, reply: isDiscarded ? null : reply, atMs }
       removeReply(session, part)
       session.replies.set(part, stored)
@@ -194,29 +236,27 @@ export class SessionTable {
   /** Returns the events that discard the replies to brokers, which can hold deleted values. */
   discardEvents(): SessionEvent[] {
     return Array.from(this.#replies(['broker']), ([session, stored]) =>
-      this.#eventOf(session, [{ ...stored, reply: null }]),
+      this.#copyEvent(session, [stored], true),
     )
   }
 
   *checkpoint(): Generator<InternalEvent, void, undefined> {
     for (const [session, stored] of this.#replies(['key', 'slot', 'broker'])) {
       const isGone = this.#lastExpiryMs > stored.atMs && this.#isExpired(session.type, stored.atMs)
-      yield this.#eventOf(session, [isGone ? { ...stored, reply: null } : stored])
+      yield this.#copyEvent(session, [stored], isGone)
     }
     // Only one event for all items preserves their order, by which they are evicted.
-    for (const session of this.#sessionsOf('items'))
-      yield this.#eventOf(
-        session,
-        Array.from(session.replies.entries(), ([, stored]) => stored),
-      )
+    for (const session of this.#sessionsOf('items')) yield this.#copyEvent(session, repliesOf(session), false)
     // These come last, to include the slots that were retired during the checkpoint.
     yield* this.#retired.checkpoint()
   }
 
-  #eventOf({ type, user, sender, sequence }: StoredSession, replies: readonly StoredReply[]): SessionEvent {
-    const { isLegacy, timeline } = this
-    const { atMs } = replies.at(-1)!
-    return { kind: 'session', type, user, sender, sequence, atMs, timeline, isLegacy, replies }
+  #copyEvent(session: StoredSession, stored: readonly StoredReply[], isGone: boolean): SessionEvent {
+    const replies = stored.map(({ part, requestHash, reply }): SessionReply => {
+      if (isGone || reply === null) return [part, requestHash, null]
+      return [part, requestHash, isPacked(session.type) ? Buffer.from(reply as string, 'latin1') : reply]
+    })
+    return this.eventFor(session, session.sequence, replies, stored.at(-1)!.atMs)
   }
 
   *#sessionsOf(type: SessionType): Generator<StoredSession, void, undefined> {
@@ -269,6 +309,14 @@ export class SessionTable {
   }
 }
 
+function isPacked(type: SessionType): boolean {
+  return type === 'key' || type === 'slot'
+}
+
+function repliesOf({ replies }: StoredSession): StoredReply[] {
+  return Array.from(replies.entries(), ([, stored]) => stored)
+}
+
 /** Removes a reply, if it exists, and returns its memory. */
 function removeReply(session: StoredSession, part: string): number {
   const stored = session.replies.get(part)
@@ -280,10 +328,12 @@ function removeReply(session: StoredSession, part: string): number {
 }
 
 /** Brokers are not charged, because no user could free their memory. Their number and replies have limits instead. */
-function bytesOf({ type, user, sender }: SessionId, { part, requestHash, reply }: SessionReply): number {
+function bytesOf({ type, user, sender }: SessionId, { part, requestHash, reply }: StoredReply): number {
   if (type === 'broker') return 0
   if (type === 'items') return ITEM_BYTES + textBytes(part)
   const textLength =
-    2 * (user.length + sender.length + part.length) + requestHash.length + (reply?.length ?? 0)
+    2 * (user.length + sender.length + part.length) +
+    requestHash.length +
+    ((reply as string | null)?.length ?? 0)
   return REPLY_BYTES + (type === 'slot' ? SESSION_BYTES : 0) + textLength
 }

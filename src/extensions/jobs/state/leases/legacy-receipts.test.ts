@@ -10,8 +10,8 @@ it.each(['ann', null])("reads and writes the previous release's receipts of the 
   expect(event.internal).toMatchObject({
     sender: 'q',
     replies: [
-      { part: 'fail 1 a', reply: 'ok' },
-      { part: 'complete 2 b', reply: 'result-dropped' },
+      ['fail 1 a', '', 'ok'],
+      ['complete 2 b', '', 'result-dropped'],
     ],
   })
   const { value, headers } = codec.encode(event)

@@ -21,7 +21,7 @@ export const REPORT_RECEIPTS: Pick<
   'encodeSession' | 'decodeSession'
 > = {
   encodeSession({ sender, user, replies }) {
-    const added = replies.map(({ part, reply }) =>
+    const added = replies.map(([part, , reply]) =>
       reply === DROPPED ? part.replace('complete', DROPPED) : part,
     )
     return codec.encode({ kind: 'receipts', queue: sender, user: user || null, added })
@@ -29,11 +29,14 @@ export const REPORT_RECEIPTS: Pick<
   decodeSession(event) {
     if (event?.kind !== 'receipts') return null
     const { queue, user, added } = event as ReceiptsEvent
-    const replies = (added ?? []).map((receipt) =>
-      receipt.startsWith(DROPPED)
-        ? { part: receipt.replace(DROPPED, 'complete'), requestHash: '', reply: DROPPED }
-        : { part: receipt, requestHash: '', reply: 'ok' },
-    )
+    const replies = (added ?? []).map((receipt) => {
+      const isDropped = receipt.startsWith(DROPPED)
+      return [
+        isDropped ? receipt.replace(DROPPED, 'complete') : receipt,
+        '',
+        isDropped ? DROPPED : 'ok',
+      ] as const
+    })
     return { ...LEGACY_SESSION, type: 'items', user: user ?? '', sender: queue, replies }
   },
 }
