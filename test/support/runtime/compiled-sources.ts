@@ -14,7 +14,7 @@ import { packageRoot } from './package-root.ts'
 const FOLDERS = ['src', 'sdk/javascript/src', 'bin', 'bench', 'scripts', 'test']
 const PREFIX = 'millrace-compiled-'
 const SOURCE_IMPORT =
-  /((?:^import |^(?:import |export |\}).*from |\bawait import\(|= import\()"\.[^"]*)\.ts"/gm
+  /((?:^import |^(?:import |export |\}).*from |\bawait import\(|=>? import\()"\.[^"]*)\.ts"/gm
 
 /** Vitest global setup that compiles the sources. Each module keeps the URL of its source file. */
 export default async function setup(): Promise<() => void> {
