@@ -229,13 +229,19 @@ export class CommandProcessor<Command, Event, Reply, Effect = never, Query = nev
     return {
       wallMs: environment.wallMs(),
       leadMs: environment.leadMs?.() ?? 0,
-      expiryMs: () => (this.#log.isRetentionHeld ? 0 : expiryMs(environment)),
+      expiryMs: this.#expiryMs,
       monotonicMs: environment.monotonicMs(),
       featureLevel: this.#log.featureLevel,
-      uniqueId: () => uuidToString(uuidFromRandom(environment.randomBytes(16))),
-      random: () => environment.random(),
+      uniqueId: this.#uniqueId,
+      random: this.#random,
     }
   }
+
+  readonly #expiryMs = () => (this.#log.isRetentionHeld ? 0 : expiryMs(this.#environment))
+
+  readonly #uniqueId = () => uuidToString(uuidFromRandom(this.#environment.randomBytes(16)))
+
+  readonly #random = () => this.#environment.random()
 
   /**
    * Commits or aborts a producer's transaction in the state machine and appends the transaction marker.

@@ -39,6 +39,7 @@ interface EventWriterOptions<Event> extends LogSettings<Event> {
 const CHECKPOINT_STEP_MS = 20
 /** After this many decisions that overlapped with no other, waiting for more is unlikely to save an fsync. */
 const SOLITARY_DECISIONS_MIN = 16
+const RESOLVED = Promise.resolve()
 
 /**
  * Writes a state machine's events and checkpoints to its log. All events of one event loop iteration are
@@ -105,13 +106,15 @@ export class EventWriter<Event> {
       this.#batcher.endDecision()
       this.#solitaryCount = this.#options.log.highWatermark >= this.#endOffset ? this.#solitaryCount + 1 : 0
       this.#endOffset += events.length
-      if (isFirst) this.#options.environment.defer(() => this.flush())
-      if (this.#solitaryCount > SOLITARY_DECISIONS_MIN) void Promise.resolve().then(() => this.flush())
+      if (this.#solitaryCount > SOLITARY_DECISIONS_MIN) void RESOLVED.then(this.#flushStaged)
+      else if (isFirst) this.#options.environment.defer(this.#flushStaged)
     }
     this.#options.subscription?.add(events, this.#endOffset)
     this.#options.subscription?.onCommitted(this.#options.log.highWatermark)
     return !this.#isClosed
   }
+
+  readonly #flushStaged = (): void => void this.flush()
 
   /** Appends encoded batches after the buffered events. Returns false if the state machine was unloaded. */
   appendNow(batches: readonly Buffer[]): boolean {

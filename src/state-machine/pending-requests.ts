@@ -248,6 +248,7 @@ export class PendingRequests<Reply> {
       if (rejection === null) this.#sendReply(request)
       else this.#complete(request, { rejected: rejection })
     }
+    if (this.#commitHead === 0) return
     if (this.#commitHead === this.#awaitingCommit.length || this.#commitHead >= TRIM_COUNT_MIN) {
       this.#awaitingCommit = this.#awaitingCommit.slice(this.#commitHead)
       this.#commitHead = 0

@@ -38,8 +38,8 @@ export class LockRouter {
   }
 
   /** Acquires a lock without waiting. */
-  async tryAcquire(options: Omit<AcquireRequest, 'id'>, principal: Principal): Promise<LockResult> {
-    if (this.#port.environment === null) return { rejected: 'loading' }
+  tryAcquire(options: Omit<AcquireRequest, 'id'>, principal: Principal): Promise<LockResult> {
+    if (this.#port.environment === null) return Promise.resolve({ rejected: 'loading' })
     const lockRequest = this.#withNewId(options)
     return this.#sendOrWithdraw(lockRequest, principal, () => this.#send(lockRequest, 0, { principal }))
   }
@@ -102,7 +102,7 @@ export class LockRouter {
   /** Gives a lock request an ID that is unique across all brokers. */
   #withNewId(options: Omit<AcquireRequest, 'id'>): AcquireRequest {
     this.#idPrefix ||= this.#environment.randomBytes(ID_BYTES).toString('base64url')
-    return { ...options, id: `${this.#idPrefix}.${(this.#nextSequence++).toString(36)}` }
+    return { id: `${this.#idPrefix}.${(this.#nextSequence++).toString(36)}`, ...options }
   }
 
   #withdrawalsOf(name: string): LockWithdrawalQueue {
