@@ -97,7 +97,10 @@ describe('a rolling checkpoint', () => {
     await putAll(processor, 6)
     log.isAutoCommitting = false
     for (let round = 0; round < 4; round++)
-      for (let key = 0; key < KEYS; key++) void processor.submit([`key ${key}`, VALUE])
+      for (let key = 0; key < KEYS; key++) {
+        void processor.submit([`key ${key}`, VALUE])
+        await Promise.resolve()
+      }
     const startOffset = log.startOffset
     log.commitTo(log.highWatermark)
     expect(log.startOffset).toBe(startOffset)
