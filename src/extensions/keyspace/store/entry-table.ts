@@ -15,6 +15,8 @@ import {
   stringMemoryBytes,
 } from './record-slabs.ts'
 
+/** More keys would leave the cache again before they are used. */
+export const PREFETCH_COUNT_MAX = 32
 /** Scratch space for `prefetch`. */
 const addresses: Address[] = []
 
@@ -32,9 +34,9 @@ export class EntryTable {
   #hash = 0
   #address = NO_ADDRESS
   #entry: Entry | undefined
-  // The arguments of `expectLookups`, their hashes, and the position of the next one.
+  // The arguments of `expectLookups`, the hashes of the current group, and the position of the next one.
   #expectedKeys: readonly ByteString[] = []
-  #expectedHashes: readonly number[] = []
+  readonly #expectedHashes = new Int32Array(PREFETCH_COUNT_MAX)
   #expectedAt = 0
 
   constructor(memory: MemoryPool, secret: HashSecret) {
@@ -56,29 +58,39 @@ export class EntryTable {
 
   /**
    * Brings the keys with the first `count` hashes into the CPU's cache. A lookup waits for two cache misses, but
-   * the reads of these loops are independent and overlap. The result only keeps them from being optimized away.
+   * the reads of these loops are independent and overlap.
    */
-  prefetch(hashes: readonly number[], count: number): number {
+  prefetch(hashes: Int32Array, count: number): void {
     const index = this.#index
-    const records = this.#records
-    let sum = 0
     let foundCount = 0
-    for (let at = 0; at < count; at++) sum ^= index.touch(hashes[at]!)
+    index.prefetch(hashes, count)
     for (let at = 0; at < count; at++) {
       const address = index.findHash(hashes[at]!)
       if (address !== NO_ADDRESS) addresses[foundCount++] = address
     }
-    for (let at = 0; at < foundCount; at++) sum ^= records.touch(addresses[at]!)
-    return sum
+    this.#records.prefetch(addresses, foundCount)
   }
 
-  /** Prefetches the keys that `get` will probably receive next, and keeps their hashes for it. */
+  /** Announces the keys that `get` will probably receive next, so that it can prefetch them. */
   expectLookups(keys: readonly ByteString[]): void {
     this.#key = null
     this.#expectedKeys = keys
-    this.#expectedHashes = keys.map((key) => this.hashOf(key, 0, key.length))
     this.#expectedAt = 0
-    this.prefetch(this.#expectedHashes, keys.length)
+  }
+
+  /** Returns the hash of a key. Expected keys are hashed and prefetched in groups. */
+  #hashOfLookup(key: ByteString): number {
+    const keys = this.#expectedKeys
+    const next = this.#expectedAt
+    if (next === keys.length || key !== keys[next]) return this.hashOf(key, 0, key.length)
+    const hashes = this.#expectedHashes
+    if (next % PREFETCH_COUNT_MAX === 0) {
+      const count = Math.min(PREFETCH_COUNT_MAX, keys.length - next)
+      for (let at = 0; at < count; at++) hashes[at] = this.hashOf(keys[next + at]!, 0, keys[next + at]!.length)
+      this.prefetch(hashes, count)
+    }
+    this.#expectedAt++
+    return hashes[next % PREFETCH_COUNT_MAX]!
   }
 
   /** Like `set`, for a new key or one whose record can stay in place. Otherwise does nothing and returns false. */
@@ -107,9 +119,7 @@ export class EntryTable {
   get(key: ByteString): Entry | undefined {
     if (key === this.#key) return this.#entry
     const records = this.#records
-    const isExpected =
-      this.#expectedAt < this.#expectedKeys.length && key === this.#expectedKeys[this.#expectedAt]
-    const hash = isExpected ? this.#expectedHashes[this.#expectedAt++]! : this.hashOf(key, 0, key.length)
+    const hash = this.#hashOfLookup(key)
     const address = this.#index.find(hash, key, records)
     this.#key = key
     this.#hash = hash
@@ -178,20 +188,27 @@ export class EntryTable {
   }
 
   /**
-   * Passes the keys of one bucket to `visit`, starting at `cursor` and including expired keys.
-   * Returns the next cursor, or 0 at the end. `visit` must not change the table.
+   * Passes the keys of whole buckets to `visit`, including expired keys. Starts at `cursor`, and ends with the bucket
+   * that reaches `count` keys. Returns the next cursor, or 0 at the end. `visit` must not change the table.
    * @param tryVisitEncoded Receives an inline record first. If it returns true, `visit` skips that record.
    */
-  scanBucket(
+  scanBuckets(
     cursor: number,
+    count: number,
     visit: (key: ByteString, entry: Entry) => void,
     tryVisitEncoded?: (entry: EncodedEntry) => boolean,
   ): number {
     const records = this.#records
-    return this.#index.scanSlot(cursor, (address) => {
+    const found: Address[] = []
+    let next = cursor
+    do next = this.#index.scanSlot(next, found)
+    while (next !== 0 && found.length < count)
+    records.prefetch(found, found.length)
+    for (const address of found) {
       const encoded = tryVisitEncoded && records.readEncoded(address)
       if (!encoded || !tryVisitEncoded(encoded)) visit(records.keyOf(address), records.read(address))
-    })
+    }
+    return next
   }
 
   /** See `RecordSlabs.searchPrefix`. */

@@ -9,7 +9,7 @@ function scanAll(index: HashIndex, afterStep = () => {}): number[] {
   const addresses: number[] = []
   let cursor = 0
   do {
-    cursor = index.scanSlot(cursor, (address) => addresses.push(address))
+    cursor = index.scanSlot(cursor, addresses)
     afterStep()
   } while (cursor !== 0)
   return addresses

@@ -20,6 +20,8 @@ const EMPTY_SEGMENT: Segment = new Int32Array(2)
  * resize reads no records. Each of its 256 segments is resized separately, which keeps the pauses short.
  */
 export class HashIndex {
+  /** Keeps the reads of `prefetch` from being optimized away. */
+  prefetched = 0
   readonly #segments = new Array<Segment>(1 << SEGMENT_BITS).fill(EMPTY_SEGMENT)
   readonly #counts = new Int32Array(this.#segments.length)
   readonly #multiplier: number
@@ -50,10 +52,14 @@ export class HashIndex {
     return segment[at]!
   }
 
-  /** Reads the home slot of a hash, to bring it into the CPU's cache. */
-  touch(hash: number): number {
-    const segment = this.#segments[hash & SEGMENT_MASK]!
-    return segment[this.#homeOf(segment, hash)]!
+  /** Reads the home slots of the first `count` hashes, to bring them into the CPU's cache. */
+  prefetch(hashes: Int32Array, count: number): void {
+    let sum = 0
+    for (let at = 0; at < count; at++) {
+      const segment = this.#segments[hashes[at]! & SEGMENT_MASK]!
+      sum ^= segment[this.#homeOf(segment, hashes[at]!)]!
+    }
+    this.prefetched = sum & 0xff
   }
 
   add(hash: number, address: Address): void {
@@ -83,22 +89,22 @@ export class HashIndex {
   }
 
   /**
-   * Visits the entries of one home slot, starting at `cursor`. Returns the next cursor, or 0 at the end.
+   * Adds the entries of one home slot to `found`, starting at `cursor`. Returns the next cursor, or 0 at the end.
    *
    * A cursor is a hash with its bits reversed, as in Redis's SCAN, so it stays valid across a resize. This
    * order also spreads over the slots, so the replay of a checkpoint does not form one long probe sequence.
    */
-  scanSlot(cursor: number, visit: (address: Address) => void): number {
+  scanSlot(cursor: number, found: Address[]): number {
     if (cursor >= HASH_END) return 0
     const hash = reverseBits(cursor)
     const segment = this.#segments[hash & SEGMENT_MASK]!
-    const hashesPerSlot = (HASH_END >> SEGMENT_BITS) / (segment.length / 2)
+    const hashesPerSlot = (HASH_END >> SEGMENT_BITS) >> (30 - Math.clz32(segment.length))
     const end = (cursor | (hashesPerSlot - 1)) + 1
     for (let at = this.#homeOf(segment, hash); segment[at] !== NO_ADDRESS; at = nextOf(segment, at)) {
       const rank = reverseBits(segment[at + 1]!)
-      if (rank >= cursor && rank < end) visit(segment[at]!)
+      if (rank >= cursor && rank < end) found.push(segment[at]!)
     }
-    return end % HASH_END
+    return end & (HASH_END - 1)
   }
 
   /** Resizes a segment if its new number of entries requires that, and returns it. */

@@ -7,7 +7,7 @@ import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { CAPACITY_WARNING_USAGE } from '../../../model/broker/health-report.ts'
 import { LimitError, type WorkMeter } from '../limit-error.ts'
 import { qualifiedKey, storedCopy } from './byte-strings.ts'
-import { EntryTable } from './entry-table.ts'
+import { EntryTable, PREFETCH_COUNT_MAX } from './entry-table.ts'
 import {
   checkLimit,
   ELEMENTS_MAX,
@@ -160,7 +160,8 @@ export class KeyStore {
 
   /** Throws a LimitError if `bytes` exceeds one of the `limits`. */
   checkSize(subject: string, bytes: number, limit: Exclude<keyof SizeLimits, 'advice'>): void {
-    checkLimit(subject, bytes, 'bytes', this.limits[limit], this.limits.advice)
+    // No limit is lower than that of a value, and a lookup by name is slow.
+    if (bytes > this.limits.value) checkLimit(subject, bytes, 'bytes', this.limits[limit], this.limits.advice)
   }
 
   /** Yields the keys of the collections that have grown close to a limit under this leader, and still are. */
@@ -265,7 +266,7 @@ export class KeyStore {
     }
     do {
       this.#meter?.spend(SCAN_BUCKET_WORK)
-      next = this.#table.scanBucket(next, visit)
+      next = this.#table.scanBuckets(next, 0, visit)
     } while (next !== 0 && keys.length < Math.min(count, SCAN_KEYS_MAX) && bytes < SCAN_BYTES_MAX)
     for (const key of keys) this.#meter?.spend(workOf(key))
     return {
@@ -523,22 +524,21 @@ export class KeyStore {
     writer.startCheckpointEvent()
     let flags: number = CHECKPOINT_FLAGS.first
     let stepBytes = CHECKPOINT_EVENT_BYTES_MIN
-    // The keys of a bucket that did not fit in the event. They are read again after the pause.
+    // The keys that did not fit in the event. They are read again after the pause.
     const postponed: ByteString[] = []
     const write = (key: ByteString, entry: Entry | undefined) => {
       assert(this.pendingBytes === 0, 'a keyspace checkpoint would include changes that are not logged')
       if (writer.length >= stepBytes) postponed.push(key)
       else if (entry !== undefined) writer.put(key, entry)
     }
-    const tryCopy = (entry: EncodedEntry) =>
-      this.pendingBytes === 0 && writer.length < stepBytes && writer.tryPutEncoded(entry)
+    const tryCopy = (entry: EncodedEntry) => this.pendingBytes === 0 && writer.tryPutEncoded(entry)
     let cursor = 0
     this.#checkpointCount++
     do {
       const { database } = writer
       const table = this.#tables[database]!
-      cursor = table.keyCount === 0 ? 0 : table.scanBucket(cursor, write, tryCopy)
-      while (postponed.length > 0) {
+      cursor = table.keyCount === 0 ? 0 : table.scanBuckets(cursor, PREFETCH_COUNT_MAX, write, tryCopy)
+      while (postponed.length > 0 || writer.length >= stepBytes) {
         this.#bytesSinceStep = 0
         yield writer.takeCheckpointEvent(this.#clockMs, this.#table.secret, flags)
         writer.startCheckpointEvent()

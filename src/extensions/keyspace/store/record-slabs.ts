@@ -116,6 +116,8 @@ class Page {
  * without gaps, so growth copies nothing and deletion causes no fragmentation.
  */
 export class RecordSlabs {
+  /** Keeps the reads of `prefetch` from being optimized away. */
+  prefetched = 0
   readonly #pages = Array.from({ length: CLASS_MASK + 1 }, (): Page[] => [])
   readonly #counts = new Int32Array(CLASS_MASK + 1)
 
@@ -172,11 +174,16 @@ export class RecordSlabs {
     copyBytes(source, valueStart, valueLength, bytes, position + KEY + keyLength)
   }
 
-  /** Reads both ends of a record, to bring it into the CPU's cache. */
-  touch(address: Address): number {
-    const { bytes } = this.#pageOf(address)
-    const position = positionOf(address)
-    return bytes[position]! ^ bytes[position + (address & CLASS_MASK) * 8 - 1]!
+  /** Reads both ends of the first `count` records, to bring them into the CPU's cache. */
+  prefetch(addresses: readonly Address[], count: number): void {
+    let sum = 0
+    for (let at = 0; at < count; at++) {
+      const address = addresses[at]!
+      const { bytes } = this.#pageOf(address)
+      const position = positionOf(address)
+      sum ^= bytes[position]! ^ bytes[position + (address & CLASS_MASK) * 8 - 1]!
+    }
+    this.prefetched = sum
   }
 
   /** Returns the record that `free(address)` would move to `address`. */

@@ -4,7 +4,7 @@ import type { HashSecret } from '../../../base/rate/key-hash.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { Reader } from '../../../protocol/reader.ts'
 import { copyBytes, UNSHARED_LENGTH_MIN, writeByteString } from './byte-strings.ts'
-import { EntryTable } from './entry-table.ts'
+import { EntryTable, PREFETCH_COUNT_MAX } from './entry-table.ts'
 import { type EncodedEntry, type Entry, isInline, NO_DEADLINE } from './record-slabs.ts'
 import type { Sequence } from './sequence.ts'
 import { Hash, List, type ScoredMembers, SortedSet, UnorderedSet, type Value } from './values.ts'
@@ -242,9 +242,8 @@ export class EventWriter {
   }
 }
 
-const PREFETCH_COUNT_MAX = 64
 /** The hashes of the keys that the current `EventReader` has prefetched. */
-const hashes: number[] = []
+const hashes = new Int32Array(PREFETCH_COUNT_MAX)
 
 /** Replays one event of an `EventWriter`. Its `EncodedEntry` fields describe the current operation. */
 export class EventReader extends Reader implements EncodedEntry {
