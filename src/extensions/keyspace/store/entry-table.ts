@@ -86,7 +86,8 @@ export class EntryTable {
     const hashes = this.#expectedHashes
     if (next % PREFETCH_COUNT_MAX === 0) {
       const count = Math.min(PREFETCH_COUNT_MAX, keys.length - next)
-      for (let at = 0; at < count; at++) hashes[at] = this.hashOf(keys[next + at]!, 0, keys[next + at]!.length)
+      for (let at = 0; at < count; at++)
+        hashes[at] = this.hashOf(keys[next + at]!, 0, keys[next + at]!.length)
       this.prefetch(hashes, count)
     }
     this.#expectedAt++

@@ -1,6 +1,6 @@
 import { assert } from '../../../base/assert.ts'
 import { getOrCreate, sumBy } from '../../../base/collections.ts'
-import { MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
+import { type MemoryAccount, MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
 import type { HashSecret } from '../../../base/rate/key-hash.ts'
 import { DATABASE_COUNT } from '../../../endpoint/resp-database.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
@@ -48,6 +48,8 @@ interface Change {
   readonly target: ByteString | null
   /** A function that reverts the change, or the previous entry of the key, which is cheaper to record. */
   readonly undo: (() => void) | Entry | undefined
+  /** The previous change of the transaction. Most have one change, for which a list is cheaper than an array. */
+  readonly previous: Change | null
 }
 
 /** One step of an iteration over the keys. A cursor of 0 ends the iteration. */
@@ -105,7 +107,9 @@ export class KeyStore {
   // The current transaction.
   #user = NO_USER
   #meter: WorkMeter | undefined
-  #changes: Change[] = []
+  #lastChange: Change | null = null
+  /** The account of the latest user, which the next transaction usually needs too. */
+  #account: MemoryAccount | undefined
   #userBytesBefore = 0
   /** The usage of the other users whose keys the transaction has changed, before it did so. */
   #ownerBytesBefore: Map<string, number> | null = null
@@ -188,8 +192,8 @@ export class KeyStore {
 
   /** Starts a transaction at the keyspace time `nowMs`. `user` is charged for the keys that it creates. */
   begin(user: string, nowMs: number, meter?: WorkMeter): void {
-    assert(this.#changes.length === 0, 'the previous keyspace transaction is still open')
-    const account = this.#memory.users.get(user)
+    assert(this.#lastChange === null, 'the previous keyspace transaction is still open')
+    const account = this.#accountOf(user)
     this.#user = account?.user ?? user
     this.#userBytesBefore = account?.usedBytes ?? 0
     this.#ownerBytesBefore = null
@@ -199,23 +203,25 @@ export class KeyStore {
 
   /** Ends the transaction. Throws a LimitError if it leaves a collection too large, or its growth does not fit. */
   commit(memory: 'checked' | 'unchecked' = 'checked'): void {
-    const changes = this.#changes
+    const last = this.#lastChange
     if (this.#oversized.size > 0) this.#checkCollections()
     if (memory === 'checked') {
-      if (changes.length > 0) this.#checkMemory()
+      if (last !== null) this.#checkMemory()
       if (this.#ownerBytesBefore !== null) this.#checkOwners(this.#ownerBytesBefore)
     }
     this.#expiredCount += this.#uncommittedExpiries
     this.#end()
-    for (let index = 0; index < changes.length; index++) {
-      const { database, target } = changes[index]!
-      if (typeof target === 'string') this.#listener?.onChange(database, target)
-      else this.#listener?.onFlush(database)
-    }
+    if (last?.previous === null) this.#notify(last)
+    else if (last !== null) for (const change of changesFrom(last).reverse()) this.#notify(change)
+  }
+
+  #notify({ database, target }: Change): void {
+    if (target !== null) this.#listener?.onChange(database, target)
+    else this.#listener?.onFlush(database)
   }
 
   rollback(): void {
-    for (const { database, target, undo } of this.#changes.reverse()) {
+    for (const { database, target, undo } of changesFrom(this.#lastChange)) {
       this.select(database)
       if (typeof undo === 'function') undo()
       else this.#table.set(target!, undo)
@@ -488,7 +494,7 @@ export class KeyStore {
    * so call it after reads too. With `isForced`, returns at least an event that holds the clock.
    */
   takeEvent(isForced = false): Buffer | null {
-    assert(this.#changes.length === 0, 'a keyspace transaction is still open')
+    assert(this.#lastChange === null, 'a keyspace transaction is still open')
     if (this.#event.length === 0 && !this.#mustLogClock && !isForced) return null
     const event = this.#event.take(this.#clockMs, this.#table.secret)
     this.#ownEvents.add(event)
@@ -568,7 +574,7 @@ export class KeyStore {
 
   #end(): void {
     if (this.#oversized.size > 0) this.#oversized.clear()
-    if (this.#changes.length > 0) this.#changes = []
+    this.#lastChange = null
     this.#committedBytes = this.#event.length
     this.#uncommittedExpiries = 0
     this.#meter = undefined
@@ -585,8 +591,15 @@ export class KeyStore {
     }
   }
 
+  /** Returns undefined if the user holds no memory. The pool replaces an account only after it has been empty. */
+  #accountOf(user: string): MemoryAccount | undefined {
+    const last = this.#account
+    if (last?.user !== user || last.usedBytes === 0) this.#account = this.#memory.users.get(user)
+    return this.#account
+  }
+
   #checkMemory(): void {
-    const account = this.#memory.users.get(this.#user)
+    const account = this.#accountOf(this.#user)
     const addedBytes = (account?.usedBytes ?? 0) - this.#userBytesBefore
     if (account === undefined || addedBytes <= 0 || account.freeBytes >= 0) return
     // `rejection` expects bytes that are not charged yet.
@@ -714,13 +727,17 @@ export class KeyStore {
 
   /** Adds a change to the undo log. Nothing may throw between the change and this call. */
   #record(target: Change['target'], work: number, undo: Change['undo']): void {
-    // Most transactions have one change, and `push` would allocate space for 17.
-    const change = { database: this.database, target, undo }
-    if (this.#changes.length === 0) this.#changes = [change]
-    else this.#changes.push(change)
+    this.#lastChange = { database: this.database, target, undo, previous: this.#lastChange }
     this.#meter?.spend(work)
     this.checkSize('the writes of the request', this.#event.length - this.#committedBytes, 'writes')
   }
+}
+
+/** Returns a change and those before it, latest first. */
+function changesFrom(last: Change | null): Change[] {
+  const changes: Change[] = []
+  for (let change = last; change !== null; change = change.previous) changes.push(change)
+  return changes
 }
 
 function clamp(value: number, max: number): number {
