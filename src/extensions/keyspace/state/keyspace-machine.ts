@@ -99,7 +99,11 @@ export class KeyspaceMachine
   readonly scripting: Scripting
   readonly time: LeaderTime
   /** Redis clients resend a write after a few seconds, so the log that a new leader replays must be short. */
-  readonly checkpointSizes = { ...DEFAULT_CHECKPOINT_SIZES, intervalFactor: 1 / 2 }
+  readonly checkpointSizes = {
+    ...DEFAULT_CHECKPOINT_SIZES,
+    intervalBytesMin: 16 * 1024 * 1024,
+    intervalFactor: 1 / 2,
+  }
   readonly watches = new Watches()
   /** Created by `resume`. */
   waiters!: Waiters
