@@ -21,9 +21,7 @@ import type { DecisionContext, TimerChange } from '../../../state-machine/state-
 import { Leases } from '../blocking/leases.ts'
 import { isLeaseCommand } from '../blocking/messages.ts'
 import { Waiters } from '../blocking/waiters.ts'
-import { findCommand } from '../commands/command-table.ts'
 import { KEYSPACE_METRICS } from '../keyspace-metrics.ts'
-import { findScriptCommand } from '../lua/script-commands.ts'
 import type { Scripting } from '../lua/scripting.ts'
 import { Mailboxes } from '../pubsub/mailboxes.ts'
 import { isPubSubCommand, type PubSubCommand } from '../pubsub/messages.ts'
@@ -31,15 +29,14 @@ import { KeyStore } from '../store/key-store.ts'
 import { checkLimit, ELEMENTS_MAX, KEYS_MAX, LARGE_VALUE_LEVEL, sizeLimitsOf } from '../store/limits.ts'
 import { aclState } from './caller.ts'
 import { KeyspaceClock } from './keyspace-clock.ts'
-import {
-  type Batch,
-  type BatchResult,
-  type Call,
-  commandsOf,
-  type KeyspaceCommand,
-  type KeyspaceQuery,
-  type KeyspaceReply,
-  type Request,
+import type {
+  Batch,
+  BatchResult,
+  Call,
+  KeyspaceCommand,
+  KeyspaceQuery,
+  KeyspaceReply,
+  Request,
 } from './keyspace-command.ts'
 import type { KeyspaceEvent } from './keyspace-event.ts'
 import { LeaderTime } from './leader-time.ts'
@@ -98,7 +95,10 @@ export class KeyspaceMachine
   readonly store: KeyStore
   readonly scripting: Scripting
   readonly time: LeaderTime
-  /** Redis clients resend a write after a few seconds, so the log that a new leader replays must be short. */
+  /**
+   * Redis clients resend a write after a few seconds, so the log that a new leader replays must be short. The minimum
+   * takes far less time to replay than an election, and keeps a small keyspace from being copied all the time.
+   */
   readonly checkpointSizes = {
     ...DEFAULT_CHECKPOINT_SIZES,
     intervalBytesMin: 16 * 1024 * 1024,
@@ -290,7 +290,7 @@ export class KeyspaceMachine
         isDeferred && !hasTurn ? undefined : runner.run(request, hasTurn, encode)
       try {
         for (const request of requests) {
-          if (isFull() || (!this.scripting.isLoaded && this.#mustWaitForLua(request))) break
+          if (isFull() || (!this.scripting.isLoaded && this.#mustWaitForLua(request, runner))) break
           const isSkipped = pill?.position === position && encoded.length >= pill.index
           const reply = isSkipped ? INTERNAL_ERROR : run(request)
           if (reply === undefined) {
@@ -334,9 +334,8 @@ export class KeyspaceMachine
   }
 
   /** Starts to load the Lua VM if the request needs it. After a failed load, the request runs and gets the error. */
-  #mustWaitForLua(request: Request): boolean {
-    if (!commandsOf(request).some((args) => !findCommand(args[0]!) && findScriptCommand(args[0]!)))
-      return false
+  #mustWaitForLua(request: Request, runner: RequestRunner): boolean {
+    if (!runner.needsLua(request)) return false
     this.scripting.load().catch(() => {})
     return this.scripting.loadError === undefined
   }

@@ -20,7 +20,13 @@ import type { KeyStore } from '../store/key-store.ts'
 import { checkLimit, KEY_BYTES_MAX } from '../store/limits.ts'
 import { accessCheck, aclNameOf, aclState } from './caller.ts'
 import type { KeyspaceClock } from './keyspace-clock.ts'
-import { type Args, CHECKED_ARGUMENTS_MAX, type Request, type WatchToken } from './keyspace-command.ts'
+import {
+  type Args,
+  CHECKED_ARGUMENTS_MAX,
+  commandsOf,
+  type Request,
+  type WatchToken,
+} from './keyspace-command.ts'
 import type { LeaderTime } from './leader-time.ts'
 import type { Watches } from './watches.ts'
 
@@ -84,9 +90,10 @@ export class RequestRunner implements ScriptContext {
   #msMax = 0
   #nextCheckWork = 0
   #matchers: Matchers | null = null
-  // The last command that ran. Most commands have the name of the previous one.
+  // The last command that was looked up. Most commands have the name of the previous one.
   #commandName = ''
   #command: Command<ScriptContext> | undefined
+  #isScriptCommand = false
 
   constructor(state: KeyspaceState, clock: KeyspaceClock, access: Access) {
     this.store = state.store
@@ -246,13 +253,24 @@ export class RequestRunner implements ScriptContext {
     return this.#state.mailboxes.subscriberCounts
   }
 
+  /** Returns whether a request has a command of the Lua VM. */
+  needsLua(request: Request): boolean {
+    if (!Array.isArray(request)) return commandsOf(request).some((args) => this.needsLua(args))
+    this.#findCommand(request[0]!)
+    return this.#isScriptCommand
+  }
+
+  #findCommand(name: ByteString): void {
+    if (name === this.#commandName) return
+    const plain = findCommand(name)
+    this.#commandName = name
+    this.#command = plain ?? findScriptCommand(name)
+    this.#isScriptCommand = this.#command !== plain
+  }
+
   #execute(args: Args, isAuthorized = false): Reply {
     this.#state.stats.commandCount++
-    const name = args[0]!
-    if (name !== this.#commandName) {
-      this.#commandName = name
-      this.#command = findCommand(name) ?? findScriptCommand(name)
-    }
+    this.#findCommand(args[0]!)
     this.#hasAlteredCluster = false
     const reply = execute<ScriptContext>(
       args,

@@ -93,6 +93,14 @@ class Page {
     this.view = new DataView(this.bytes.buffer)
   }
 
+  valueAt(address: Address): Value {
+    const { bytes } = this
+    if (isOnHeap(address)) return this.heapParts[indexOf(address)]!.value
+    const position = positionOf(address)
+    const start = position + KEY + bytes[position + KEY_LENGTH]!
+    return readLatin1(bytes, start, start + bytes[position + VALUE_LENGTH]!)
+  }
+
   ownerAt(index: number): string {
     return typeof this.#owners === 'string' ? this.#owners : this.#owners![index]!
   }
@@ -174,16 +182,19 @@ export class RecordSlabs {
     copyBytes(source, valueStart, valueLength, bytes, position + KEY + keyLength)
   }
 
-  /** Reads both ends of the first `count` records, to bring them into the CPU's cache. */
+  /** Reads both ends of the first `count` records, and their parts on the heap, to bring them into the CPU's cache. */
   prefetch(addresses: readonly Address[], count: number): void {
     let sum = 0
     for (let at = 0; at < count; at++) {
       const address = addresses[at]!
-      const { bytes } = this.#pageOf(address)
+      const { bytes, heapParts } = this.#pageOf(address)
       const position = positionOf(address)
       sum ^= bytes[position]! ^ bytes[position + (address & CLASS_MASK) * 8 - 1]!
+      if (!isOnHeap(address)) continue
+      const { key, value } = heapParts[indexOf(address)]!
+      sum ^= key.length ^ (typeof value === 'string' ? value.length : value.size)
     }
-    this.prefetched = sum
+    this.prefetched = sum & 0xff
   }
 
   /** Returns the record that `free(address)` would move to `address`. */
@@ -242,8 +253,9 @@ export class RecordSlabs {
   }
 
   read(address: Address): Entry {
-    const owner = this.#pageOf(address).ownerAt(indexOf(address))
-    return { value: this.#valueOf(address), deadlineMs: this.deadlineOf(address), owner }
+    const page = this.#pageOf(address)
+    const deadlineMs = page.view.getFloat64(positionOf(address), true)
+    return { value: page.valueAt(address), deadlineMs, owner: page.ownerAt(indexOf(address)) }
   }
 
   /** Returns a view that is valid until the next change of any record, or null if the record is not inline. */
@@ -337,14 +349,6 @@ export class RecordSlabs {
         while (index >= 0 && bytes[position + KEY + index] === prefix[index]) index--
     }
     return index < 0
-  }
-
-  #valueOf(address: Address): Value {
-    const { bytes, heapParts } = this.#pageOf(address)
-    if (isOnHeap(address)) return heapParts[indexOf(address)]!.value
-    const position = positionOf(address)
-    const start = position + KEY + bytes[position + KEY_LENGTH]!
-    return readLatin1(bytes, start, start + bytes[position + VALUE_LENGTH]!)
   }
 
   deadlineOf(address: Address): number {
