@@ -2,8 +2,8 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { counterService } from '../../../src/extensions/counters/service.ts'
 import { jobService } from '../../../src/extensions/jobs/service.ts'
 import { SERVICES } from '../../../src/extensions/services.ts'
-import { callRoute } from '../../simulation/cluster/route-calls.ts'
 import { passwordOf } from '../../support/brokers/multi-auth-broker.ts'
+import { callRoute } from '../../support/clients/route-calls.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'
 
 const authorization = `Basic ${btoa(`admin:${passwordOf('admin')}`)}`

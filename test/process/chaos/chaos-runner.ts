@@ -5,7 +5,7 @@ import { openCluster } from '../../support/clients/connect-kafka-client.ts'
 import { seededRandom } from '../../support/data/seeded-random.ts'
 import { sleep } from '../../support/runtime/wait.ts'
 import { ClusterLoad, type LoadReport } from '../crash/cluster-load.ts'
-import { toAnyBroker } from '../crash/http-request.ts'
+import { checkSocketUse, toAnyBroker } from '../crash/http-request.ts'
 import { TIERED_TOPIC, type Tiering } from '../crash/tiered/tiering.ts'
 import type { Violation } from '../crash/violations.ts'
 import { webhookSettings } from '../crash/webhooks/workload.ts'
@@ -165,7 +165,7 @@ export async function runChaos(plan: ChaosPlan): Promise<ChaosReport> {
     await run.start()
     await run.injectFaults()
     const report = await run.end()
-    return { ...report, violations: [...crashes, ...report.violations] }
+    return { ...report, violations: [...crashes, ...report.violations, ...checkSocketUse()] }
   } catch (error) {
     for (const { rule, detail } of run.violations) plan.log(`${rule}: ${detail}`)
     throw error

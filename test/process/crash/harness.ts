@@ -30,6 +30,7 @@ import { type CrashServer, runCrashRounds } from './crash-runner.ts'
 import { runDrains } from './drain/drain-runner.ts'
 import { COPY_SETTINGS, type CopyPlan, runCopyRounds } from './exactly-once/crash-runner.ts'
 import { runGroupRounds } from './group-protocols/crash-runner.ts'
+import { checkSocketUse } from './http-request.ts'
 import { runJobRounds } from './jobs/crash-runner.ts'
 import { LEAKING, runLeaderChanges } from './leader-changes/leader-change-runner.ts'
 import { runLimitRounds } from './limits/crash-runner.ts'
@@ -115,7 +116,11 @@ export const harness = defineHarness({
   options: OPTIONS,
   async run(options) {
     const plan = await createPlan(options)
-    const violations = [...(await WORKLOADS[options.workload]![0](plan)), ...(plan.tiering?.violations ?? [])]
+    const violations = [
+      ...(await WORKLOADS[options.workload]![0](plan)),
+      ...(plan.tiering?.violations ?? []),
+      ...checkSocketUse(),
+    ]
     for (const { rule, detail } of violations) console.log(`${rule}: ${detail}`)
     if (violations.length === 0) removeDataOnExit(plan)
     return violations.length === 0

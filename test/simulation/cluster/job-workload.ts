@@ -1,11 +1,17 @@
 import { serviceTopic } from '../../../src/broker/metadata/internal-topics.ts'
+import type { SendRequest } from '../../process/crash/http-request.ts'
 import type { JobPayload } from '../../support/checkers/job-history.ts'
-import { DEAD_LETTER_TOPIC, type JobRequest, JobWorkload } from '../../support/checkers/job-workload.ts'
+import {
+  DEAD_LETTER_TOPIC,
+  type JobRequest,
+  JobWorkload,
+  sendJobRequest,
+} from '../../support/checkers/job-workload.ts'
 import { JOB_PARTITIONS } from './broker-host.ts'
 import type { ClusterClient } from './cluster-client.ts'
 import type { ClusterSimulation } from './cluster-simulation.ts'
 import { COMMITTED, EARLIEST, offsetOf, readPartition } from './consumers.ts'
-import { callRoute } from './route-calls.ts'
+import { toAnySocket } from './socket-calls.ts'
 import { Violation } from './violation.ts'
 
 /** The rules that compare the times of clients and brokers. */
@@ -16,16 +22,18 @@ const DEAD_LETTERS_MS = 10_000
 /** A job whose delay outlasts the run and any step of all clocks. */
 const REMINDER = { payload: 1, delay_ms: 12 * 3_600_000, deduplication_id: 'reminder' }
 
-/** The job workload. Clients call the HTTP routes of random brokers. */
+/** The job workload. Clients call the HTTP routes of random brokers over WebSockets. */
 export class JobClients {
   readonly #simulation: ClusterSimulation
   readonly #client: ClusterClient
   readonly #workload: JobWorkload
+  readonly #send: SendRequest
   #running = Promise.resolve()
 
   constructor(simulation: ClusterSimulation) {
     this.#simulation = simulation
     this.#client = simulation.newClient('jobs')
+    this.#send = toAnySocket(simulation, 'jobs')
     const { process } = this.#client
     this.#workload = new JobWorkload({
       pauseMs: simulation.profile.pauseMs,
@@ -33,7 +41,7 @@ export class JobClients {
       random: () => process.random(),
       nowMs: () => simulation.clock.nowMs,
       sleep: (ms) => process.sleep(ms),
-      send: (request) => simulation.callRandomBroker(({ jobs }) => callRoute(jobs, request)),
+      send: (request) => sendJobRequest(this.#send, request),
     })
   }
 
@@ -69,7 +77,7 @@ export class JobClients {
   /** Sends a request until it succeeds. */
   async #call(request: JobRequest): Promise<{ readonly jobs?: readonly unknown[] }> {
     for (; ; await this.#client.backOff()) {
-      const reply = await this.#simulation.callRandomBroker(({ jobs }) => callRoute(jobs, request))
+      const reply = await sendJobRequest(this.#send, request)
       if (reply !== null && reply.status < 300) return reply.body as object
     }
   }

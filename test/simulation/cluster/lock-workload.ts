@@ -1,4 +1,5 @@
 import { isRejected } from '../../../src/state-machine/pending-requests.ts'
+import { callLockRoute } from '../../process/crash/locks/workload.ts'
 import {
   type LockClient,
   type LockClientRequest,
@@ -7,11 +8,15 @@ import {
 } from '../../support/checkers/lock-workload.ts'
 import type { ClusterClient } from './cluster-client.ts'
 import type { ClusterSimulation } from './cluster-simulation.ts'
+import { toAnySocket } from './socket-calls.ts'
 import { Violation } from './violation.ts'
 
 const CLIENTS = 6
 
-/** The distributed lock workload. Clients call random brokers. */
+/**
+ * The distributed lock workload. Half of the clients call the HTTP routes of random brokers over WebSockets. The
+ * others submit commands, so that the attempts of one request ID reach the leader through different brokers.
+ */
 export class LockClients {
   readonly #simulation: ClusterSimulation
   readonly #users = new LockWorkload()
@@ -22,9 +27,12 @@ export class LockClients {
   }
 
   start(isFinished: () => boolean): void {
+    const send = toAnySocket(this.#simulation, 'locks')
     for (let index = 0; index < CLIENTS; index++) {
       const client = this.#simulation.newClient(`k${index}`)
-      const user = this.#userOf(client)
+      const user = this.#userOf(client, (request) =>
+        index % 2 === 0 ? callLockRoute(send, request) : this.#submit(request),
+      )
       const run = async (): Promise<void> => {
         for (let number = 0; !isFinished(); number++) {
           await user.sleep(this.#simulation.profile.pauseMs * user.random())
@@ -44,14 +52,14 @@ export class LockClients {
     for (const { kind } of this.#users.history) this.#simulation.countEvent(`lock operation: ${kind}`)
   }
 
-  #userOf(client: ClusterClient): LockClient {
+  #userOf(client: ClusterClient, send: LockClient['send']): LockClient {
     const { process } = client
     return {
       random: () => process.random(),
       nowMs: () => this.#simulation.clock.nowMs,
       sleep: (ms) => process.sleep(ms),
       pause: () => client.backOff(),
-      send: (request) => this.#submit(request),
+      send,
     }
   }
 
@@ -66,7 +74,10 @@ export class LockClients {
     })
     if (reply === null || isRejected(reply)) return null
     if (reply.kind === 'held') return { kind: 'held', token: reply.grant.token }
-    if (reply.kind === 'busy') return { kind: 'busy', holder: reply.lock.holders[0]! }
+    if (reply.kind === 'busy') {
+      const { owner, token } = reply.lock.holders[0]!
+      return { kind: 'busy', holder: { id: owner, token } }
+    }
     return { kind: reply.kind === 'lost' || reply.kind === 'released' ? reply.kind : 'waiting' }
   }
 }

@@ -18,10 +18,17 @@ describe('cluster simulation', () => {
     expect(first.acknowledged).toBeGreaterThan(0)
   })
 
+  it.each(['locks', 'jobs'] as const)('is deterministic for calls of %s over WebSockets', async (hosts) => {
+    const scenario = scenarioOf(3, { hosts, workloads: [], ...OPTIONS })
+    const first = await simulate(scenario)
+    expect(first.acknowledged).toBeGreaterThan(0)
+    expect(first.states.counts.get(`${hosts}: socketCalls`)).toBeGreaterThan(0)
+    expect(await simulate(scenario)).toMatchObject({ digest: first.digest, timers: first.timers })
+  })
+
   it.each([
     [1, 'counters'] as const,
     [2, 'limits'] as const,
-    [3, 'locks'] as const,
     [4, 'delayed'] as const,
     [4, 'schedules'] as const,
     [5, 'webhooks'] as const,
@@ -34,7 +41,7 @@ describe('cluster simulation', () => {
   it('preserves the guarantees of jobs under stale reports and log trimming', async () => {
     const { states } = await simulate(scenarioOf(6, { hosts: 'jobs', workloads: [], ...OPTIONS, minutes: 1 }))
     const names = ['completions', 'staleReports', 'deduplicated', 'deadLetters', 'logTrims']
-    for (const name of [...names, 'dependents', 'snoozes', 'pauses', 'timeouts'])
+    for (const name of [...names, 'dependents', 'snoozes', 'pauses', 'timeouts', 'socketCalls'])
       expect(states.counts.get(`jobs: ${name}`), name).toBeGreaterThan(0)
   })
 })

@@ -1,4 +1,5 @@
 import { loadAllGroupTypes } from '../../../src/broker/coordinator/groups/group-type-registry.ts'
+import { loadCompiler } from '../../../src/gateway/http/request-validation.ts'
 import { restorePeerRequests } from '../../support/brokers/lost-peer-requests.ts'
 import { ClusterSimulation } from './cluster-simulation.ts'
 import { CompactedTopicClients } from './compacted-topic.ts'
@@ -73,7 +74,7 @@ export async function simulate(
   print?: (line: string) => void,
 ): Promise<SimulationResult> {
   // Otherwise only the first run of a process would wait for the code, and runs would not be reproducible.
-  await loadAllGroupTypes()
+  await Promise.all([loadAllGroupTypes(), loadCompiler()])
   const simulation = new ClusterSimulation(scenario, print)
   onCreated(simulation)
   const onRejection = (error: unknown): void => simulation.fail(error)

@@ -1,5 +1,5 @@
 import { mapConcurrently } from '../../../src/backup/repository/repository.ts'
-import type { HttpReply } from '../../process/crash/http-request.ts'
+import type { HttpReply, SendRequest } from '../../process/crash/http-request.ts'
 import {
   JobHistory,
   type JobLease,
@@ -420,4 +420,11 @@ function reportOf(queue: string, { id, token }: JobLease, action: JobReport['act
 
 function reportsRequest(queue: string, reports: readonly JobReport[]): JobRequest {
   return { method: 'POST', path: `queues/${queue}/reports`, body: { reports } }
+}
+
+/** Sends a request of the job workload to the HTTP API. */
+export function sendJobRequest(send: SendRequest, request: JobRequest): Promise<HttpReply | null> {
+  const { method, path, body, idempotencyKey } = request
+  const headers = idempotencyKey === undefined ? {} : { 'idempotency-key': idempotencyKey }
+  return send(method, path, { headers, ...(body && { body }) })
 }

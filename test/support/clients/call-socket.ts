@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { WebSocket } from 'ws'
+import { type ClientOptions, WebSocket } from 'ws'
 
 interface CallResponse {
   readonly status: number
@@ -7,9 +7,16 @@ interface CallResponse {
   readonly text: string
 }
 
-/** Opens the WebSocket of an HTTP listener, with a client that shares no code with the SDK. Each call is one message. */
-export async function openCallSocket(httpUrl: string, headers: Record<string, string> = {}) {
-  const webSocket = new WebSocket(`${httpUrl}/v1/socket`, { headers })
+/** An open WebSocket of an HTTP listener. */
+export type CallSocket = Awaited<ReturnType<typeof openCallSocket>>
+
+/** Opens the WebSocket of an HTTP listener, with a client that shares no code with the SDK. */
+export async function openCallSocket(
+  httpUrl: string,
+  headers: Record<string, string> = {},
+  options: ClientOptions = {},
+) {
+  const webSocket = new WebSocket(`${httpUrl}/v1/socket`, { ...options, headers })
   await once(webSocket, 'open')
   const calls = new Map<number, (response: CallResponse) => void>()
   let lastId = 0
@@ -25,17 +32,20 @@ export async function openCallSocket(httpUrl: string, headers: Record<string, st
       rest = rest.subarray(start + bytes)
     }
   })
+  const repeat = (count: number, method: string, url: string, body = '', callHeaders = {}) => {
+    const entry = `${JSON.stringify([method, url, callHeaders, Buffer.byteLength(body)]).slice(1)}\n${body}`
+    const ids = Array.from({ length: count }, () => ++lastId)
+    webSocket.send(ids.map((id) => `[${id},${entry}`).join(''))
+    return ids.map((id) => new Promise<CallResponse>((resolve) => calls.set(id, resolve)))
+  }
   return {
     webSocket,
     closed: new Promise<void>((resolve) => webSocket.once('close', () => resolve())),
     messageCount: () => messageCount,
-    /** Never resolves if the connection closes first. */
+    /** Sends `count` equal calls in one message. They never resolve if the connection closes first. */
+    repeat,
+    /** Sends one call in a message of its own. Never resolves if the connection closes first. */
     call: (method: string, url: string, body = '', callHeaders: Record<string, string> = {}) =>
-      new Promise<CallResponse>((resolve) => {
-        calls.set(++lastId, resolve)
-        webSocket.send(
-          `${JSON.stringify([lastId, method, url, callHeaders, Buffer.byteLength(body)])}\n${body}`,
-        )
-      }),
+      repeat(1, method, url, body, callHeaders)[0]!,
   }
 }

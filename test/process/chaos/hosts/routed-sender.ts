@@ -3,7 +3,7 @@ import { NODE_RUNTIME } from '../../../../sdk/javascript/src/transport/node-runt
 import type { Route } from '../../../../sdk/javascript/src/transport/router.ts'
 import { Transport } from '../../../../sdk/javascript/src/transport/transport.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
-import { RESPONSE_TIMEOUT_MS, type SendRequest } from '../../crash/http-request.ts'
+import { RESPONSE_TIMEOUT_MS, type SendRequest, SOCKET_PROBABILITY } from '../../crash/http-request.ts'
 import type { Violation } from '../../crash/violations.ts'
 
 /** The paths whose clients hardly pause. At full speed, they would starve six brokers on two cores. */
@@ -66,6 +66,7 @@ export class RoutedSender {
       body: body === undefined ? null : JSON.stringify(body),
       headers: { ...(body && { 'content-type': 'application/json' }), ...headers },
       signals: [closed],
+      ...(Math.random() < SOCKET_PROBABILITY && { isCall: true as const }),
     }
     const outcome = await endpoint.send(request, RESPONSE_TIMEOUT_MS)
     const response = 'error' in outcome ? null : outcome

@@ -1,6 +1,6 @@
 import type { Cluster } from '../../../../src/kafka-client/cluster.ts'
 import type { JobHistory, JobPayload } from '../../../support/checkers/job-history.ts'
-import { DEAD_LETTER_TOPIC, JobWorkload } from '../../../support/checkers/job-workload.ts'
+import { DEAD_LETTER_TOPIC, JobWorkload, sendJobRequest } from '../../../support/checkers/job-workload.ts'
 import { openCluster } from '../../../support/clients/connect-kafka-client.ts'
 import { createTopic } from '../../../support/clients/create-topic.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
@@ -24,11 +24,7 @@ export function httpJobWorkload(send: SendRequest, abandoned?: AbortSignal, load
     random,
     sleep,
     nowMs: Date.now,
-    send({ method, path, body, idempotencyKey }) {
-      if (abandoned?.aborted) return new Promise(() => {})
-      const headers = idempotencyKey === undefined ? {} : { 'idempotency-key': idempotencyKey }
-      return send(method, path, { headers, ...(body && { body }) })
-    },
+    send: (request) => (abandoned?.aborted ? new Promise(() => {}) : sendJobRequest(send, request)),
   })
 }
 

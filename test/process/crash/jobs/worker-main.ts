@@ -7,7 +7,8 @@ const [url, lease] = process.argv.slice(2) as [string, string]
 const leaseMs = Number(lease)
 const FAILURE_PROBABILITIES = { flaky: 0.1, failing: 1, limited: 0.1 }
 
-const { jobs } = new Millrace({ url })
+// The proxy records HTTP requests, and forwards half of them over a WebSocket.
+const { jobs } = new Millrace({ url, webSocket: false })
 const workers = Object.entries(FAILURE_PROBABILITIES).map(([queue, failureProbability]) =>
   jobs.worker(
     queue,

@@ -36,7 +36,7 @@ export async function startLockWorkload({
     nowMs: monotonicEpochMs,
     pause: () => sleep(RETRY_BACKOFF_MS),
     async send(request) {
-      const result = parseLockResponse(await sendLockRequest(send, request))
+      const result = await callLockRoute(send, request)
       if (result !== null) completed++
       return result
     },
@@ -65,6 +65,14 @@ export async function startLockWorkload({
   }
 }
 
+/** Sends a lock request to the HTTP API. Resolves to null if it failed or had no response. */
+export async function callLockRoute(
+  send: SendRequest,
+  request: LockClientRequest,
+): Promise<LockClientResponse | null> {
+  return parseLockResponse(await sendLockRequest(send, request))
+}
+
 function sendLockRequest(send: SendRequest, request: LockClientRequest): Promise<HttpReply | null> {
   const path = `locks/${request.name}`
   if (request.kind === 'acquire') {
@@ -76,7 +84,6 @@ function sendLockRequest(send: SendRequest, request: LockClientRequest): Promise
   return send('POST', `${path}/renew`, { body: { token } })
 }
 
-/** Returns null if the request failed or had no response. */
 function parseLockResponse(reply: HttpReply | null): LockClientResponse | null {
   if (reply === null) return null
   const { type, token, holders } = (reply.body ?? {}) as LockResponseBody

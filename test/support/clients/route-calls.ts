@@ -4,10 +4,10 @@ import type { HttpRequest, HttpResponse, HttpRoute } from '../../../src/endpoint
 import { compileSchema } from '../../../src/gateway/http/validator-compiler.ts'
 import type { BuiltInService } from '../../../src/state-machine/service/define-service.ts'
 import type { HttpReply } from '../../process/crash/http-request.ts'
-import type { JobRequest } from '../../support/checkers/job-workload.ts'
-import { httpRequest } from '../../support/fakes/http-request.ts'
+import type { JobRequest } from '../checkers/job-workload.ts'
+import { httpRequest } from '../fakes/http-request.ts'
 
-/** Calls a service's route handler directly, because the HTTP listener does not run on simulated time. */
+/** Calls a service's route handler directly, without an HTTP listener. */
 export async function callRoute(service: BuiltInService, request: JobRequest): Promise<HttpReply> {
   const { method, path, idempotencyKey: key } = request
   for (const route of (await service.load()).routes) {
