@@ -1,2 +1,2 @@
-/** How long a partition remembers the Idempotency-Key of a record write, an enqueue or an increment. */
+/** How long a partition remembers an Idempotency-Key. */
 export const KEY_RETENTION_MS = 24 * 60 * 60 * 1000

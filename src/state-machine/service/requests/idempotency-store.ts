@@ -87,27 +87,26 @@ export class IdempotencyStore<Command, Reply> {
 
   /** Returns the stored reply or a rejection if a request has run or is running. */
   find(request: SessionRequest, nowMs: number): Reply | RetryRejection | undefined {
-    const { user, sequence, part, requestHash, hashes } = request
+    const { user, part, requestHash, hashes } = request
     const running = this.#deferred.size === 0 ? undefined : this.#deferred.get(idOf(request))
     if (running) return reject(request, running.requestHash === requestHash ? 'in-progress' : 'reused')
-    const stored = this.#sessions.find(request, sequence, part, nowMs)
+    const stored = this.#sessions.find(request, part, nowMs)
     if (stored === undefined) return (hashes && this.#receipts!.find(user, hashes)) ?? undefined
     if (stored.requestHash !== requestHash && stored.requestHash !== shortHashOf(request))
       return reject(request, 'reused')
     if (stored.reply === null) return reject(request, 'response-lost')
-    return (
-      request.type === 'broker' ? stored.reply : packr.unpack(Buffer.from(stored.reply as string, 'latin1'))
-    ) as Reply
+    if (request.type === 'broker') return stored.reply as Reply
+    return packr.unpack(Buffer.from(stored.reply as string, 'latin1')) as Reply
   }
 
   /** Registers a request that `find` does not know as pending. Returns a rejection if it must not run. */
   begin(request: SessionRequest, requestId: number, nowMs: number): RetryRejection | null {
-    const staleness = this.#sessions.stalenessOf(request, request.sequence)
+    const staleness = this.#sessions.stalenessOf(request)
     if (staleness !== null) return reject(request, staleness)
     this.#sessions.removeExpired(nowMs)
     const limit = request.hasReceipt
       ? this.#receipts!.memory.rejection(request.user)
-      : this.#sessions.makeSpace(request, request.sequence, nowMs)
+      : this.#sessions.makeSpace(request, nowMs)
     if (limit !== null) return { idempotencyError: 'too-many', limit }
     this.#pending.set(requestId, request)
     return null
@@ -146,19 +145,10 @@ export class IdempotencyStore<Command, Reply> {
     })
   }
 
-  #replyEvent(
-    request: SessionRequest,
-    reply: unknown,
-    { wallMs, featureLevel }: DecisionContext,
-  ): SessionEvent {
+  #replyEvent(request: SessionRequest, reply: unknown, context: DecisionContext): SessionEvent {
+    const { wallMs, featureLevel } = context
     const requestHash = this.#sessions.isLegacyAt(featureLevel) ? request.requestHash : shortHashOf(request)
-    return this.#sessions.eventFor(
-      request,
-      request.sequence,
-      [[request.part, requestHash, reply]],
-      wallMs,
-      featureLevel,
-    )
+    return this.#sessions.eventFor(request, [[request.part, requestHash, reply]], wallMs, featureLevel)
   }
 }
 

@@ -3,7 +3,6 @@ import type { SessionId } from './session-table.ts'
 
 /** Identifies a command and its retries. A request that submits several commands has a `part` for each. */
 export interface SessionRequest extends SessionId {
-  readonly sequence: number
   readonly part: string
   readonly requestHash: string
   /** See `Session.followsFailure`. */

@@ -1,6 +1,7 @@
 import { textBytes } from '../../../base/byte-account.ts'
 import { getOrCreate, sumBy } from '../../../base/collections.ts'
-import type { MemoryAccount, MemoryPool } from '../../../base/memory-pool.ts'
+import { KEY_RETENTION_MS } from '../../../base/key-retention.ts'
+import { type MemoryAccount, type MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
 import type { DecisionContext } from '../../state-machine.ts'
 import { StateMap } from '../../state-map.ts'
 import type { InternalEvent, SessionEvent, SessionReply, SessionType } from '../adapter/adapter-event.ts'
@@ -8,8 +9,8 @@ import type { ItemReplies } from '../service-machine.ts'
 import { SESSIONS_LEVEL } from './legacy-sessions.ts'
 import { RetiredSlots } from './retired-slots.ts'
 
-/** Identifies a session. Each user has its own senders of each type. */
-export type SessionId = Pick<SessionEvent, 'type' | 'user' | 'sender'>
+/** Identifies a request of a session. Each user has its own senders of each type. */
+export type SessionId = Pick<SessionEvent, 'type' | 'user' | 'sender' | 'sequence'>
 
 interface StoredReply {
   readonly part: string
@@ -21,7 +22,6 @@ interface StoredReply {
 
 /** The latest request of a sender, with a reply for each of its parts, oldest first. */
 interface StoredSession extends SessionId {
-  readonly sequence: number
   readonly replies: StateMap<string, StoredReply>
   bytes: number
 }
@@ -30,7 +30,6 @@ interface StoredSession extends SessionId {
 export const ITEMS_MAX = 1_000
 /** The minimum time for which the reply to an item is kept. A new leader restarts it. */
 export const ITEM_RETENTION_MS = 600_000
-const KEY_RETENTION_MS = 24 * 60 * 60 * 1000
 /** Each start of a broker adds a session. The one that has been idle longest is dropped. */
 const BROKERS_MAX = 256
 /** The minimum time between two scans for expired replies. */
@@ -43,11 +42,10 @@ const SLOT_RETENTION_MS_MIN = 120_000
 const RETIREMENTS_MAX = 500
 /** How far a user may exceed the memory limit and still reuse slots, whose replies vary in size. */
 const REPLACEMENT_SLACK_BYTES = 65_536
-/** The estimated memory of a reply to a key, of a session with a sender, and of an item, without their strings. */
+/** The estimated memory of a reply to a key, of its slot if it has one, and of an item, without their strings. */
 const REPLY_BYTES = 300
-const SESSION_BYTES = 400
+const SLOT_BYTES = 400
 const ITEM_BYTES = 150
-
 /** The estimated memory of an empty session of items, with its user's map and memory accounts. */
 const ITEMS_BYTES = 1_500
 
@@ -89,28 +87,28 @@ export class SessionTable {
   }
 
   /** Returns the stored reply to a part of a request, unless it was replaced or has expired. */
-  find(id: SessionId, sequence: number, part: string, nowMs: number): StoredReply | undefined {
+  find(id: SessionId, part: string, nowMs: number): StoredReply | undefined {
     const session = this.#get(id)
-    const stored = session?.sequence === sequence ? session.replies.get(part) : undefined
+    const stored = session?.sequence === id.sequence ? session.replies.get(part) : undefined
     return stored === undefined || this.#isExpired(id.type, stored.atMs, nowMs) ? undefined : stored
   }
 
   /** See `ServiceContext.itemReplyOf`. */
   itemReplyOf(user: string | null, sender: string, item: string, nowMs: number): string | undefined {
-    return this.find({ type: 'items', user: user ?? '', sender }, 0, item, nowMs)?.reply as string | undefined
+    return this.find(itemsId(user, sender), item, nowMs)?.reply as string | undefined
   }
 
   /** Returns why a request without a stored reply must not run, or null if it is new. */
-  stalenessOf(id: SessionId, sequence: number): 'response-lost' | 'superseded' | null {
+  stalenessOf(id: SessionId): 'response-lost' | 'superseded' | null {
     const retiredSequence = id.type === 'slot' ? this.#retired.sequenceOf(id.user, id.sender) : -1
-    if (sequence === retiredSequence) return 'response-lost'
-    return sequence < Math.max(retiredSequence, this.#get(id)?.sequence ?? -1) ? 'superseded' : null
+    if (id.sequence === retiredSequence) return 'response-lost'
+    return id.sequence < Math.max(retiredSequence, this.#get(id)?.sequence ?? -1) ? 'superseded' : null
   }
 
   /** Returns null if another reply fits, or else the limit. Retires idle slots if memory is short or borrowed. */
-  makeSpace(id: SessionId, sequence: number, nowMs: number): string | null {
+  makeSpace(id: SessionId, nowMs: number): string | null {
     if (id.type === 'broker') return null
-    const isReplacement = sequence > (this.#get(id)?.sequence ?? sequence)
+    const isReplacement = id.sequence > (this.#get(id) ?? id).sequence
     if (isReplacement && this.#memory.of(id.user).freeBytes > -REPLACEMENT_SLACK_BYTES) return null
     const { usedBytes, limits } = this.#memory
     const isBorrowing = usedBytes > (limits.sliceBytes?.() ?? usedBytes)
@@ -126,38 +124,22 @@ export class SessionTable {
   }
 
   /** Returns the event that stores replies. A checkpoint passes no feature level. */
-  eventFor(
-    id: SessionId,
-    sequence: number,
-    replies: SessionReply[],
-    atMs: number,
-    featureLevel = 0,
-  ): SessionEvent {
-    const { type, user, sender } = id
+  eventFor(id: SessionId, replies: SessionReply[], atMs: number, featureLevel = 0): SessionEvent {
+    const { type, user, sender, sequence } = id
+    const timeline = this.#timeline
     const isLegacy = this.isLegacyAt(featureLevel)
-    return {
-      kind: 'session',
-      type,
-      user,
-      sender,
-      sequence,
-      atMs,
-      timeline: this.#timeline,
-      isLegacy,
-      replies,
-    }
+    return { kind: 'session', type, user, sender, sequence, atMs, timeline, isLegacy, replies }
   }
 
   /** Returns the event that stores the replies to items, or null if their user lacks the memory. */
-  itemsEvent(
-    { user, sender, replies }: ItemReplies,
-    { wallMs, featureLevel }: DecisionContext,
-  ): SessionEvent | null {
-    this.removeExpired(wallMs)
-    const id = { type: 'items', user: user ?? '', sender } as const
+  itemsEvent({ user, sender, replies }: ItemReplies, context: DecisionContext): SessionEvent | null {
+    this.removeExpired(context.wallMs)
+    const id = itemsId(user, sender)
     const parts = Array.from(replies, ([item, reply]): SessionReply => [item, '', reply])
     const bytes = ITEMS_BYTES + sumBy(parts, ([item]) => ITEM_BYTES + textBytes(item))
-    return this.#memoryOf(id).fits(bytes) ? this.eventFor(id, 0, parts, wallMs, featureLevel) : null
+    return this.#memoryOf(id).fits(bytes)
+      ? this.eventFor(id, parts, context.wallMs, context.featureLevel)
+      : null
   }
 
   #memoryOf({ type, user }: SessionId): MemoryAccount {
@@ -178,7 +160,7 @@ export class SessionTable {
   /** Frees retired slots if they cause the shortage. Short-lived clients would otherwise block a user for a day. */
   #trimRetiredSlots(user: string, nowMs: number): void {
     const retired = this.#retired.memoryOf(user)
-    const activeBytes = (this.#sessions.slot.get(user)?.size ?? 0) * SESSION_BYTES
+    const activeBytes = (this.#sessions.slot.get(user)?.size ?? 0) * SLOT_BYTES
     if (retired.usedBytes > activeBytes && !retired.fits(REPLY_BYTES)) this.#retired.removeOldest(user, nowMs)
   }
 
@@ -197,14 +179,8 @@ export class SessionTable {
     if (session?.sequence !== sequence) {
       // A running checkpoint skips the moved session, which is safe because this event has its whole state.
       sessions.delete(sender)
-      session = {
-        type,
-        user,
-        sender,
-        sequence,
-        replies: new StateMap(),
-        bytes: type === 'items' ? ITEMS_BYTES : 0,
-      }
+      const bytes = type === 'items' ? ITEMS_BYTES : 0
+      session = { type, user, sender, sequence, replies: new StateMap(), bytes }
       sessions.set(sender, session)
     }
     // A restore or an unsafe recovery may have lost the events with which an erasure discarded the replies.
@@ -256,7 +232,7 @@ export class SessionTable {
       if (isGone || reply === null) return [part, requestHash, null]
       return [part, requestHash, isPacked(session.type) ? Buffer.from(reply as string, 'latin1') : reply]
     })
-    return this.eventFor(session, session.sequence, replies, stored.at(-1)!.atMs)
+    return this.eventFor(session, replies, stored.at(-1)!.atMs)
   }
 
   *#sessionsOf(type: SessionType): Generator<StoredSession, void, undefined> {
@@ -309,6 +285,10 @@ export class SessionTable {
   }
 }
 
+function itemsId(user: string | null, sender: string): SessionId {
+  return { type: 'items', user: user ?? NO_USER, sender, sequence: 0 }
+}
+
 function isPacked(type: SessionType): boolean {
   return type === 'key' || type === 'slot'
 }
@@ -331,9 +311,7 @@ function removeReply(session: StoredSession, part: string): number {
 function bytesOf({ type, user, sender }: SessionId, { part, requestHash, reply }: StoredReply): number {
   if (type === 'broker') return 0
   if (type === 'items') return ITEM_BYTES + textBytes(part)
-  const textLength =
-    2 * (user.length + sender.length + part.length) +
-    requestHash.length +
-    ((reply as string | null)?.length ?? 0)
-  return REPLY_BYTES + (type === 'slot' ? SESSION_BYTES : 0) + textLength
+  const replyBytes = (reply as string | null)?.length ?? 0
+  const overheadBytes = REPLY_BYTES + (type === 'slot' ? SLOT_BYTES : 0)
+  return overheadBytes + 2 * (user.length + sender.length + part.length) + requestHash.length + replyBytes
 }
