@@ -289,7 +289,7 @@ export interface ServiceMachine<Command, Event, Reply, Query = never> {
    * definition that has moved to another cluster need not run in both.
    */
   stopsDefinition?(command: Command): boolean
-  /** Returns the session of a command that contains one. */
+  /** Returns the session of a command that a broker retries. The manifest must then set `commandBeforeErasure`. */
   sessionOf?(command: Command): Session | undefined
   /** Returns whether a command deletes stored values. It may then use the reserved disk space. */
   freesDiskSpace?(command: Command): boolean

@@ -14,7 +14,7 @@ import type { Permission } from '../../model/security/permissions.ts'
 import type { InternalTopic } from '../internal-topic.ts'
 import { partitionOfKey, type Route } from '../partition-of-key.ts'
 import { isRejected, type Rejected } from '../pending-requests.ts'
-import type { AdapterCommand, AdapterQuery } from './adapter/adapter-command.ts'
+import type { AdapterQuery, ClientCommand } from './adapter/adapter-command.ts'
 import type { ServiceInstanceOptions, ServicePartitions } from './host/service-instance.ts'
 import { authorizedTopics } from './input/authorized-topics.ts'
 import type { SourceTopics } from './input/source-topics.ts'
@@ -65,7 +65,6 @@ export interface PortDependencies<Command>
   readonly redriveProgress?: RedriveProgress | undefined
 }
 
-type ClientCommand<Command> = Extract<AdapterCommand<Command>, { kind: 'command' }>
 type ClientQuery<Query> = Extract<AdapterQuery<Query>, { kind: 'query' }>
 type ClientRequest<Command, Query> = ClientCommand<Command> | ClientQuery<Query> | RelayCommand
 

@@ -21,11 +21,8 @@ import { SERVICES } from '../../../src/extensions/services.ts'
 import type { WebhookEvent } from '../../../src/extensions/webhooks/state/commands.ts'
 import { batchBytes } from '../../../src/protocol/record-batch.ts'
 import { decodeEvents } from '../../../src/state-machine/log-replay.ts'
-import {
-  adapterCodec,
-  type InternalEvent,
-  type SessionType,
-} from '../../../src/state-machine/service/adapter/adapter-event.ts'
+import { adapterCodec, type InternalEvent } from '../../../src/state-machine/service/adapter/adapter-event.ts'
+import type { SessionType } from '../../../src/state-machine/service/requests/session.ts'
 import type { EventCodec } from '../../../src/state-machine/state-machine.ts'
 import { decodeJournalFrame, type JournalRecord } from '../../../src/storage/journal/journal-record.ts'
 import type { DataSet } from './data-set.ts'

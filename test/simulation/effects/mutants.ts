@@ -168,7 +168,7 @@ export const MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'idempotency keys are shared between users',
-    'src/state-machine/service/requests/session-request.js',
+    'src/state-machine/service/requests/session.js',
     'function requestOfKey(user, { key, requestHash }) {',
     "function requestOfKey(user, { key, requestHash }) { user = '';",
   ),

@@ -7,7 +7,7 @@ import type { SourceLimit, SourcePosition, SourceSlice } from '../input/inbox.ts
 import type { FenceRejection, ResolvedFence } from '../requests/fencing-token-store.ts'
 import type { RetryRejection } from '../requests/idempotency-store.ts'
 import type { RelayCommand, RowResults } from '../requests/relayed-rows.ts'
-import type { FoundRecord, PartitionId, Session, ValueWrite } from '../service-machine.ts'
+import type { FoundRecord, PartitionId, ValueWrite } from '../service-machine.ts'
 import type { AdapterEvent, InternalEvent } from './adapter-event.ts'
 
 /**
@@ -16,7 +16,7 @@ import type { AdapterEvent, InternalEvent } from './adapter-event.ts'
  */
 export type AdapterCommand<Command> =
   /**
-   * A command for the service itself. With `idempotency` or `session` it runs at most once. With `fence` it runs only if
+   * A command for the service itself. With `idempotency` it runs at most once. With `fence` it runs only if
    * the fencing token is valid.
    */
   | {
@@ -25,8 +25,6 @@ export type AdapterCommand<Command> =
       /** The user name of the client that sent the command. */
       readonly principal?: string
       readonly idempotency?: IdempotencyKey
-      /** Needs feature level 2, because the previous release ignores it. */
-      readonly session?: Session
       readonly fence?: ResolvedFence
       /** Receives the reply synchronously, before it is committed. Such a command cannot be forwarded. */
       readonly onDecided?: (reply: unknown) => void

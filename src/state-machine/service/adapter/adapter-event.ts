@@ -6,6 +6,7 @@ import type { DecodedRecord, RecordHeader } from '../../../protocol/records.ts'
 import type { EventCodec } from '../../state-machine.ts'
 import { decodeLegacyReply, encodeLegacyReply, type LegacySessionCodec } from '../requests/legacy-sessions.ts'
 import type { RelayBatch } from '../requests/relayed-rows.ts'
+import { SESSION_TYPES, type SessionEvent, type SessionReply } from '../requests/session.ts'
 import type { EffectRecord, PartitionId } from '../service-machine.ts'
 import type { ValueBlock } from '../values/value-block.ts'
 
@@ -36,40 +37,6 @@ export interface OutputTargetEvent {
   readonly epochStart: number
   readonly nextSequence: number
   readonly deliveredSequence: number
-}
-
-/** A type's index is stored. */
-const SESSION_TYPES = ['key', 'slot', 'broker', 'items'] as const
-
-/**
- * The kind of sender that a session has.
- * - `slot`: a client that sends keys of the form `millrace-slot:ID:SEQUENCE`.
- * - `broker`: a broker that sends commands with a `Session`.
- * - `key`: a user that chooses its own keys. They have no order, so each is a part of one endless request.
- * - `items`: the same for the items within a user's commands. See `ItemReplies`.
- */
-export type SessionType = (typeof SESSION_TYPES)[number]
-
-/**
- * The reply to one part of a request, or null if it was deferred, too large or discarded. The reply to an Idempotency-Key
- * is a borrowed Buffer of MessagePack, because its size is charged to the user.
- */
-export type SessionReply = readonly [part: string, requestHash: string, reply: unknown]
-
-/** Stores replies for retries, and removes those of the sender's earlier request. Only `items` has several. */
-export interface SessionEvent {
-  readonly kind: 'session'
-  readonly type: SessionType
-  readonly user: string
-  readonly sender: string
-  readonly sequence: number
-  /** When the replies were stored, in ms since the Unix epoch. */
-  readonly atMs: number
-  /** See `timelineOf`. */
-  readonly timeline: number
-  /** True if the record has a format from legacy-sessions.ts. */
-  readonly isLegacy: boolean
-  readonly replies: readonly SessionReply[]
 }
 
 /** Stores the receipts of a user's idempotency keys. See receipt-table.ts for the layout of the rows. */

@@ -227,17 +227,17 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
    * the same batch as the command's events, so no write by an earlier lock holder can follow them.
    */
   #decideCommand(
-    envelope: ClientCommand<Command>,
+    { command, principal, idempotency, fence }: ClientCommand<Command>,
     requestId: number,
     baseContext: DecisionContext,
   ): AdapterDecision<Command, Event, Reply> {
-    const { command, principal, fence } = envelope
     if ((command as { kind?: string }).kind === DISCARD_REPLIES)
       return {
         ...internalDecision(this.#sessions.discardEvents()),
         replies: [{ requestId, reply: REPLIES_LOST }],
       }
-    const request = this.#idempotency.identify(envelope)
+    const user = principal ?? ANONYMOUS.name
+    const request = this.#idempotency.identify(command, user, idempotency)
     // A retry gets its original reply, even if the lock has a new holder.
     const earlier = request === null ? undefined : this.#idempotency.find(request, baseContext.wallMs)
     if (earlier !== undefined) return replyOnly(requestId, earlier)
@@ -253,7 +253,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
         this.#idempotency.defer(requestId, outcome.events.length > 0, context),
       )
     if (fence === undefined) return outcome
-    return withInternalEvent(outcome, this.#fencingTokens.eventFor(fence, principal ?? ANONYMOUS.name))
+    return withInternalEvent(outcome, this.#fencingTokens.eventFor(fence, user))
   }
 
   #decideInternal(

@@ -3,7 +3,7 @@ import { expectCheckpointEquivalence } from '../../../../test/support/checkers/c
 import { fakeServiceContext } from '../../../../test/support/fakes/service-context.ts'
 import { limitedMemory } from '../../../../test/support/fakes/service-memory-budget.ts'
 import { silentLogger } from '../../../base/logger.ts'
-import type { AdapterEvent, SessionEvent } from '../adapter/adapter-event.ts'
+import type { AdapterEvent } from '../adapter/adapter-event.ts'
 import { adapterCodec } from '../adapter/adapter-event.ts'
 import { PoisonPills } from '../adapter/poison-pills.ts'
 import { ServiceAdapter } from '../adapter/service-adapter.ts'
@@ -12,7 +12,7 @@ import { messagePackCodec } from '../message-pack-codec.ts'
 import type { ServiceMachine } from '../service-machine.ts'
 import { IdempotencyStore } from './idempotency-store.ts'
 import { decodeLegacyReply } from './legacy-sessions.ts'
-import { requestOfKey } from './session-request.ts'
+import { requestOfKey, type SessionEvent } from './session.ts'
 import { SessionTable } from './session-table.ts'
 
 const DAY_MS = 86_400_000

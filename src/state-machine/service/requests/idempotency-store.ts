@@ -1,22 +1,21 @@
 import { Packr } from 'msgpackr'
 import type { HttpResponse } from '../../../endpoint/http-route.ts'
+import type { IdempotencyKey } from '../../../endpoint/idempotency-key.ts'
 import {
   createIdempotencyProblem,
   IDEMPOTENCY_PROBLEMS,
   type IdempotencyErrorCode,
 } from '../../../endpoint/idempotency-problems.ts'
-import { ANONYMOUS } from '../../../model/security/access-control.ts'
 import type { DecisionContext, RequestReply } from '../../state-machine.ts'
-import type { ClientCommand } from '../adapter/adapter-command.ts'
-import type { AdapterEvent, SessionEvent } from '../adapter/adapter-event.ts'
+import type { AdapterEvent } from '../adapter/adapter-event.ts'
 import type { ServiceMachine } from '../service-machine.ts'
 import { receiptHashes } from './receipt-hashes.ts'
 import type { ReceiptStore } from './receipt-store.ts'
-import { requestOfKey, type SessionRequest } from './session-request.ts'
+import { requestOfKey, type SessionEvent, type SessionRequest } from './session.ts'
 import type { SessionTable } from './session-table.ts'
 
 /** The reply to a command that was rejected because of its Idempotency-Key. */
-export interface IdempotencyRejection {
+interface IdempotencyRejection {
   readonly idempotencyError: IdempotencyErrorCode
   /** For `too-many`: the limit that was reached. */
   readonly limit?: string
@@ -70,14 +69,14 @@ export class IdempotencyStore<Command, Reply> {
   readonly storesReply = (requestId: number): boolean => this.#pending.has(requestId)
 
   /** Returns what the retries of a command have in common, or null if they are not deduplicated. */
-  identify({ command, principal, idempotency, session }: ClientCommand<Command>): SessionRequest | null {
+  identify(command: Command, user: string, idempotency: IdempotencyKey | undefined): SessionRequest | null {
     if (idempotency === undefined) {
-      const found = session ?? this.#machine.sessionOf?.(command)
-      if (found === undefined) return null
-      const { sender, sequence, followsFailure = false } = found
+      const session = this.#machine.sessionOf?.(command)
+      if (session === undefined) return null
+      const { sender, sequence, followsFailure = false } = session
       return { type: 'broker', user: '', sender, sequence, part: '', requestHash: '', followsFailure }
     }
-    const request = requestOfKey(principal ?? ANONYMOUS.name, idempotency)
+    const request = requestOfKey(user, idempotency)
     if (request.type === 'slot' || this.#receipts === null) return request
     const receipts = this.#machine.receipts!
     request.hashes = receiptHashes(idempotency, receipts.scopeOf?.(command))

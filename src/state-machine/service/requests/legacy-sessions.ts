@@ -1,8 +1,7 @@
 /** The records in which a leader stores sessions below feature level 2, because the previous release reads them. */
 
 import type { EventCodec } from '../../state-machine.ts'
-import type { SessionEvent } from '../adapter/adapter-event.ts'
-import { requestOfKey, SLOT_PREFIX } from './session-request.ts'
+import { requestOfKey, type SessionEvent, SLOT_PREFIX } from './session.ts'
 
 /** The feature level from which all sessions have one format. */
 export const SESSIONS_LEVEL = 2

@@ -41,7 +41,7 @@ test('restores receipts from a checkpoint', () => {
   const next = createFixture()
   first.add()
   for (const event of first.store.checkpoint()) next.store.apply(event)
-  const request = next.keys.identify({ kind: 'command', command: null, principal: 'ann', idempotency: KEY })!
+  const request = next.keys.identify(null, 'ann', KEY)!
   expect(next.keys.find(request, 0)).toBe('done')
 })
 

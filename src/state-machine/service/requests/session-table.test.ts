@@ -3,16 +3,17 @@ import { describe, expect, it } from 'vitest'
 import { fakeServiceContext } from '../../../../test/support/fakes/service-context.ts'
 import { silentLogger } from '../../../base/logger.ts'
 import type { ClientCommand } from '../adapter/adapter-command.ts'
-import { type AdapterEvent, adapterCodec, type SessionEvent } from '../adapter/adapter-event.ts'
+import { type AdapterEvent, adapterCodec } from '../adapter/adapter-event.ts'
 import { PoisonPills } from '../adapter/poison-pills.ts'
 import { ServiceAdapter } from '../adapter/service-adapter.ts'
 import { unlimitedMemory } from '../memory-budget.ts'
 import { messagePackCodec } from '../message-pack-codec.ts'
-import type { ServiceMachine } from '../service-machine.ts'
+import type { ServiceMachine, Session } from '../service-machine.ts'
 import { REPLIES_LOST } from './idempotency-store.ts'
+import type { SessionEvent } from './session.ts'
 import { ITEM_RETENTION_MS, ITEMS_MAX, SessionTable } from './session-table.ts'
 
-type Command = { readonly kind: string; readonly reply?: string }
+type Command = { readonly kind: string; readonly reply?: string; readonly session?: Session }
 
 const CODEC = adapterCodec(messagePackCodec<object>())
 /** Replies with the command's `reply`, except to 'wait'. */
@@ -21,6 +22,7 @@ const MACHINE: ServiceMachine<Command, object, unknown> = {
     events: [],
     replies: kind === 'wait' ? [] : [{ requestId, reply, isRepeatable: kind === 'read' }],
   }),
+  sessionOf: ({ session }) => session,
   apply() {},
   checkpoint: () => [].values(),
 }
@@ -54,7 +56,7 @@ function load(events: Iterable<AdapterEvent<object> | null> = [], timeline = 0) 
     return replies[0]?.reply
   }
   const send = (sequence: number, reply: string, kind = 'write', sender = 'a', followsFailure = false) =>
-    submit({ kind, reply }, { session: { sender, sequence, followsFailure } })
+    submit({ kind, reply, session: { sender, sequence, followsFailure } })
   return { adapter, log, submit, send }
 }
 

@@ -4,13 +4,11 @@ import { KEY_RETENTION_MS } from '../../../base/key-retention.ts'
 import { type MemoryAccount, type MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
 import type { DecisionContext } from '../../state-machine.ts'
 import { StateMap } from '../../state-map.ts'
-import type { InternalEvent, SessionEvent, SessionReply, SessionType } from '../adapter/adapter-event.ts'
+import type { InternalEvent } from '../adapter/adapter-event.ts'
 import type { ItemReplies } from '../service-machine.ts'
 import { SESSIONS_LEVEL } from './legacy-sessions.ts'
 import { RetiredSlots } from './retired-slots.ts'
-
-/** Identifies a request of a session. Each user has its own senders of each type. */
-export type SessionId = Pick<SessionEvent, 'type' | 'user' | 'sender' | 'sequence'>
+import type { SessionEvent, SessionId, SessionReply, SessionType } from './session.ts'
 
 interface StoredReply {
   readonly part: string

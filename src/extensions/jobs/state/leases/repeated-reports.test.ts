@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { SchedulerFixture } from '../../../../../test/support/fixtures/scheduler-fixture.ts'
-import type { SessionEvent } from '../../../../state-machine/service/adapter/adapter-event.ts'
+import type { SessionEvent } from '../../../../state-machine/service/requests/session.ts'
 import { ITEM_RETENTION_MS } from '../../../../state-machine/service/requests/session-table.ts'
 
 const ACTIONS = ['complete', 'fail', 'release'] as const
