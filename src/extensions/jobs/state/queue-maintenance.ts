@@ -11,7 +11,7 @@ import type { JobTimer } from './job-commands.ts'
 import { writeDeadLetters } from './job-dead-letters.ts'
 import type { JobDecision, Steps } from './job-decision.ts'
 import { interrupt, restartLease } from './job-leases.ts'
-import { availableIn, isFinished, isRunning, type Job, STATE_OF_STAGE } from './job-row.ts'
+import { availableIn, isFinished, isRunning, type Job } from './job-row.ts'
 import { BLOCKED_RETRY_MS, type Interruption } from './leases/attempts.ts'
 import type { Lease } from './leases/lease-index.ts'
 import { jobEvents, type Queue, type QueueStore } from './queue-store.ts'
@@ -26,10 +26,13 @@ const STEP_JOBS_MAX = 250
 const SWEEP_INTERVAL_MS_MAX = 10_000
 /** A stored time that is less far in the future is due to normal clock skew between brokers. */
 const CLOCK_SKEW_MS_MAX = 60_000
-/** The stages to which retention applies, each with the stages that can follow it. */
-const RETAINED_STAGES = (['completed', 'failed', 'handled', 'cancelled'] as const).map(
-  (stage) => [stage, `expired-${STATE_OF_STAGE[stage]}`, `pinned-${STATE_OF_STAGE[stage]}`] as const,
-)
+/** The stages to which retention applies, each with the stages that can follow it. V8 compares literals fastest. */
+const RETAINED_STAGES = [
+  ['completed', 'expired-completed', 'pinned-completed'],
+  ['failed', 'expired-failed', 'pinned-failed'],
+  ['handled', 'expired-failed', 'pinned-failed'],
+  ['cancelled', 'expired-cancelled', 'pinned-cancelled'],
+] as const
 const EXPIRED_STAGES = [...new Set(RETAINED_STAGES.map(([, expired]) => expired))]
 /** How long after its end an expired job stays readable. Clients that wait for a job poll at least once per second. */
 const OUTCOME_GRACE_MS = 10_000

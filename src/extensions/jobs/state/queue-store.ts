@@ -92,6 +92,8 @@ export type TextTableName = (typeof TEXT_TABLES)[number]
 /** A job queue in memory. Only `QueueStore` changes it. */
 export interface Queue {
   stored: StoredQueue
+  /** The name of the queue's accounts of memory and disk space. */
+  readonly accountName: string
   readonly jobs: JobTable
   readonly hasher: QueueHasher
   readonly stats: QueueStats
@@ -175,11 +177,16 @@ export class QueueStore implements ValueCapability {
   }
 
   memoryOf({ name, owner }: StoredQueue): MemoryAccount {
-    return this.#memory.state.of(owner?.name).resource(`queue ${name}`)
+    return this.#memory.state.of(owner?.name).resource(this.#accountName(name))
   }
 
   diskOf({ name, owner }: StoredQueue): MemoryAccount {
-    return this.#memory.disk.of(owner?.name).resource(`queue ${name}`)
+    return this.#memory.disk.of(owner?.name).resource(this.#accountName(name))
+  }
+
+  /** A lookup would have to copy and hash a new string each time. */
+  #accountName(name: string): string {
+    return this.get(name)?.accountName ?? `queue ${name}`
   }
 
   /** Returns how much of its memory or disk space a queue uses, whichever is more. At 1, it rejects all new jobs. */
@@ -231,6 +238,7 @@ export class QueueStore implements ValueCapability {
       const leaseSlots = new SlotPool(RUNNING_JOBS_MAX, this.#memory.state.limits.userPercent)
       queue = {
         stored,
+        accountName: this.#accountName(stored.name),
         jobs: new JobTable(),
         hasher: new QueueHasher(stored.hashKey),
         stats: new QueueStats(),

@@ -121,9 +121,12 @@ export class SortedRows {
       block.end -= this.#rowBytes
     }
     const usedBytes = block.end - block.start
-    if (this.#blocks.length > 1) this.#redistribute(usedBytes === 0)
-    else if (block.bytes.length > Math.max(SHRUNK_BLOCK_BYTES_MIN, 4 * usedBytes))
-      moveRows(block, emptyBlock(block.bytes.length / 2))
+    if (this.#blocks.length === 1) {
+      const isSparse = block.bytes.length > Math.max(SHRUNK_BLOCK_BYTES_MIN, 4 * usedBytes)
+      if (isSparse) moveRows(block, emptyBlock(block.bytes.length / 2))
+    } else if (usedBytes === 0) this.#blocks.splice(this.#index, 1)
+    // The first block may drain, as the last one fills.
+    else if (this.#index > 0) this.#redistribute(false)
   }
 
   /**
