@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import {
   change,
+  counts,
   enqueue,
   fixture,
   many,
@@ -40,4 +41,20 @@ it('stores the attempt record of each job in a mixed batch of reports', () => {
   fixture.execute({ kind: 'poll', queue, reports })
   expect(ids.map((id) => show(id).attempts.at(-1))).toMatchObject(cases.map(([, record]) => record))
   expect([show(ids[1]).result, show(ids[2]).result]).toEqual([1, 2])
+})
+
+it('applies the retention of a busy queue in batches, which are late by a bounded count and time', () => {
+  startQueue()
+  put({ retention_jobs: 160 })
+  enqueue(...many(200))
+  report('complete', take({ countMax: 161 }))
+  const { length } = fixture.jobs.events
+  const retained = many(25).map(() => {
+    report('complete', take({ countMax: 1 }))
+    return counts().completed
+  })
+  expect(Math.max(...retained)).toBeLessThanOrEqual(170)
+  expect(fixture.jobs.events.length - length).toBe(2 * 25 + 2)
+  fixture.pass(100)
+  expect(counts().completed).toBe(160)
 })

@@ -28,7 +28,7 @@ import { allocateRows, read48, rowsOf, write24, write40, write48 } from './row-f
 import { SortedRows } from './sorted-rows.ts'
 import { type TextEntry, TextTable } from './text-table.ts'
 
-/** The memory of a job's row and its entry in the order index, including the unused space in their blocks. */
+/** The memory of a job's row and its entry in the index of its stage, including the unused space in their blocks. */
 export const JOB_BYTES = ROW_BYTES + 23
 /** The additional memory of a job with a deduplication ID. */
 export const HASH_BYTES = 13

@@ -34,6 +34,20 @@ it.each([1, 701, KEY_COUNT - 1])(
       expect(rows.range(rowOf(300), 1, KEY_COUNT, decode)).toEqual(
         sorted.filter(([key]) => key >= 300 && key < 512),
       )
+      const earlier: number[][] = []
+      rows.scan(rowOf(1_500), -1, (view, at) => earlier.unshift(decode(view, at)) > 0)
+      expect(earlier).toEqual(sorted.filter(([key]) => key < 1_500))
+      expect(rows.countBetween(rowOf(0), rowOf(1_500))).toBe(earlier.length)
     }
   },
 )
+
+it.each([1, 32, 33, 500])('keeps the order of a queue of %i rows that leave from the front', (length) => {
+  const rows = new SortedRows(2, 250)
+  for (let key = 0; key < KEY_COUNT; key++) {
+    if (key >= length) rows.delete(rowOf(key - length))
+    rows.set(rowOf(key, 1))
+    expect(rows.range(rowOf(0), 0, 1, decode)).toEqual([[Math.max(0, key - length + 1), 1]])
+    expect(rows.countBetween(rowOf(0), rowOf(KEY_COUNT))).toBe(Math.min(key + 1, length))
+  }
+})
