@@ -328,6 +328,16 @@ it('reports only committed changes', () => {
   expect(changes).toEqual(['a', 'b', 'a', 'flush'])
 })
 
+it('finds keys whether or not they come in the announced order', () => {
+  const store = new LoggedStore()
+  const keys = names('key', 100)
+  setAll(store, keys)
+  for (const order of [keys, keys.flatMap((key, index) => [key, keys[index >> 1]!]), keys.toReversed()]) {
+    store.expectLookups(0, keys)
+    expect(order.map((key) => store.get(key))).toEqual(order)
+  }
+})
+
 describe('scan', () => {
   it('returns each lasting key once while the table grows, shrinks and fails over', () => {
     let store = new LoggedStore()
