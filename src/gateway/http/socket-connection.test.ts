@@ -210,6 +210,21 @@ describe('the limits of a user', () => {
     await Promise.all(calls)
   })
 
+  it('stop the calls of one message while its client reads no responses', async () => {
+    const { url, listener } = await open()
+    const stalled = await openCallSocket(url)
+    const connection = [...listener.connections][0]!
+    connection.socket.cork()
+    const calls = stalled.repeat(5_000, 'GET', '/x')
+    await until(() => connection.writableLength > 0)
+    // The connections of a user take turns, so the first would finish before this one.
+    const other = await openCallSocket(url)
+    await Promise.all(calls.map(() => other.call('GET', '/x')))
+    expect(connection.exchanges.size).toBeLessThan(1_000)
+    connection.socket.uncork()
+    await Promise.all(calls)
+  })
+
   it('count a message that is incomplete', async () => {
     const { url, endpoint } = await open()
     const clients = [await openCallSocket(url), await openCallSocket(url)]

@@ -15,7 +15,7 @@ const LINE_BYTES_MAX = 16 * 1024
 /** The pieces in which an incomplete message may arrive. Each takes about 200 bytes, however small. */
 const MESSAGE_PIECES_MAX = 2_048
 const PIECE_OVERHEAD_BYTES = 200
-/** No further input is read while this much output waits for the client. */
+/** No input is read and no call starts while this much output waits for the client. */
 const UNSENT_BYTES_MAX = 64 * 1024
 /** The headers that identify the caller. A call has those of the handshake. */
 const CONNECTION_HEADERS = ['authorization', 'cookie', 'host', 'origin']
@@ -73,6 +73,7 @@ export class SocketConnection extends ClientConnection {
     super(connection.socket, connection.slot, principal, connection.owner)
     this.#identity = Object.fromEntries(CONNECTION_HEADERS.map((name) => [name, headers[name]]))
     this.on('data', ({ length }: Buffer) => this.#chargePartial(length + PIECE_OVERHEAD_BYTES))
+    this.on('drain', () => this.onParsed(false))
     handshakes.handleUpgrade(request, this, Buffer.alloc(0), (webSocket) => {
       this.#webSocket = webSocket
       webSocket.on('message', (message: Buffer) => this.#onMessage(message))
@@ -111,7 +112,8 @@ export class SocketConnection extends ClientConnection {
   /** Starts calls for as long as the user's time slice lasts. Each costs as much as an HTTP request. */
   readonly #startCalls = (): void => {
     const { queue } = this.slot.account
-    for (let count = 0; this.#messages.length > 0; count++) {
+    // A rejected call has a response too, which is not charged.
+    for (let count = 0; this.#messages.length > 0 && this.writableLength <= UNSENT_BYTES_MAX; count++) {
       const message = this.#messages[0]!
       if (count > 0 && !queue.tryAcquire()) {
         this.slot.submit(REQUEST_UNITS, this.#startCalls)
