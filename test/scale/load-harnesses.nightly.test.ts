@@ -2,6 +2,7 @@ import { harnessTests } from '../harness/harness-tests.ts'
 
 harnessTests(
   'hostile --only half-open --seconds 0.3 --runs 1',
+  'hostile --only WebSocket --seconds 0.3 --runs 1 --untimed',
   'connections --seconds 1 --runs 1 --connections 100 --untimed',
   'authorization-cost --runs 1 --untimed',
   'scale-compaction --gigabytes 0.02 --keys 10000',

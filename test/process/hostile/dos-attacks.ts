@@ -21,8 +21,10 @@ import { nextTurn, sleep } from '../../support/runtime/wait.ts'
 export interface Abuse {
   readonly name: string
   readonly pauseMs?: number
-  /** Sets up the abuse. Resolves to a function that runs one round. */
-  prepare(port: number): Promise<() => Promise<void>>
+  /** The harness fails if the broker's longest event loop iteration or its retained memory exceeds these. */
+  readonly limits?: { readonly turnMs: number; readonly liveMib: number }
+  /** Sets up the abuse, given the broker's Kafka port. Resolves to a function that runs one round. */
+  prepare(port: number, httpUrl: string): Promise<() => Promise<void>>
 }
 
 const TOPIC = 'abused'
@@ -129,7 +131,7 @@ function largeGzip(keys: number): Buffer {
 
 const range = (count: number) => Array.from({ length: count }, (_, index) => index)
 
-/** All measured abuses. Their names label the rows of the results table. */
+/** The abuses of the Kafka listener. Their names label the rows of the results table. */
 export const ABUSES: readonly Abuse[] = [
   {
     name: 'garbage and other protocols, 100 connections at once',

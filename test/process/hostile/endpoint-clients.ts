@@ -1,6 +1,7 @@
 import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2'
 import { connect, type TLSSocket } from 'node:tls'
 import { encodeProtobuf } from '../../../src/base/protobuf.ts'
+import { type CallSocket, openCallSocket } from '../../support/clients/call-socket.ts'
 import { basic } from './secured-broker.ts'
 
 const METHOD = '/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit'
@@ -9,6 +10,15 @@ export function openTls(port: number): TLSSocket {
   return connect({ host: '127.0.0.1', port, rejectUnauthorized: false })
     .setNoDelay()
     .on('error', () => {})
+}
+
+/** Opens the WebSocket of the HTTP listener as a user. */
+export function openSocket(port: number, user: string): Promise<CallSocket> {
+  return openCallSocket(
+    `https://127.0.0.1:${port}`,
+    { authorization: basic(user) },
+    { rejectUnauthorized: false },
+  )
 }
 
 export function openGrpc(port: number): ClientHttp2Session {

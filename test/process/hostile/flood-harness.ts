@@ -5,7 +5,7 @@ import { percentile } from '../../support/checkers/statistics.ts'
 import { Child } from '../../support/runtime/child-process.ts'
 import { builtFile } from '../../support/runtime/package-root.ts'
 import { sleep } from '../../support/runtime/wait.ts'
-import { checkByGrpc, openGrpc, openTls } from './endpoint-clients.ts'
+import { checkByGrpc, openGrpc, openSocket, openTls } from './endpoint-clients.ts'
 import {
   cpuMsOf,
   httpOf,
@@ -22,6 +22,8 @@ const ENDLESS_SCRIPT = { source: 'while true do end', p99MsMax: SHORT_SCRIPT.p99
 const PAUSE_MS = 10
 const FLOODER = 'flooder'
 const USER = 'user'
+/** With all probes of the HTTP listener, one user would have a backlog, and would be scheduled like a flooder. */
+const SOCKET_USER = 'caller'
 
 /** Sends one request, and resolves to whether it succeeded. */
 type Probe = () => Promise<boolean>
@@ -33,13 +35,18 @@ async function probesOf(ports: Ports): Promise<Readonly<Record<string, Probe>>> 
   }
   // The probes run concurrently. On a shared connection, each would take the other's reply for its own.
   const redis = async (command: string): Promise<Probe> => {
-    const socket = openTls(ports.redis)
+    const tls = openTls(ports.redis)
     const send = async (line: string): Promise<boolean> => {
-      socket.write(`${line}\r\n`)
-      return !String(await once(socket, 'data')).startsWith('-')
+      tls.write(`${line}\r\n`)
+      return !String(await once(tls, 'data')).startsWith('-')
     }
     await send(`AUTH ${USER} ${USER}`)
     return () => send(command)
+  }
+  const client = await openSocket(ports.http, SOCKET_USER)
+  const socket = async (method: string, path: string, body: unknown): Promise<boolean> => {
+    const response = await Promise.race([client.call(method, path, JSON.stringify(body)), client.closed])
+    return response !== undefined && response.status < 300
   }
   const lock = httpOf(ports.http, USER)
   let lockCount = 0
@@ -51,6 +58,10 @@ async function probesOf(ports: Ports): Promise<Readonly<Record<string, Probe>>> 
       (await lock('PUT', `/v1/locks/${USER}-${++lockCount}`, { ttl_ms: 1_000 }))[0] < 300,
     'http produce': http('POST', `/v1/topics/${USER}/records`, { value: 'v' }),
     'http consume': http('GET', `/v1/topics/${USER}/records?limit=1`),
+    'socket limit check': () =>
+      socket('POST', `/v1/limit-checks?domain=${SOCKET_USER}`, { name: 'api', key: 'k' }),
+    'socket lock': () => socket('PUT', `/v1/locks/${SOCKET_USER}-${++lockCount}`, { ttl_ms: 1_000 }),
+    'socket job': () => socket('POST', `/v1/queues/${SOCKET_USER}/jobs`, { payload: 1 }),
     'redis counter': await redis(`COUNTER.INCR ${USER}:c`),
     'redis key': await redis(`INCR ${USER}:k`),
     'grpc limit check': () => checkByGrpc(session, USER),
@@ -110,8 +121,8 @@ async function measureAll(
 }
 
 export const harness = defineHarness({
-  details: `Runs pipelined loads as one user, without quotas, and measures another user and the longest event loop pause.
-Fails if a request of the other user fails, or its p99 reaches ${SHORT_SCRIPT.p99MsMax} ms.`,
+  details: `Runs pipelined loads as one user, without quotas, and measures two other users and the longest event loop pause.
+Fails if a request of another user fails, or its p99 reaches ${SHORT_SCRIPT.p99MsMax} ms.`,
   options: {
     seconds: decimal('the duration of the measurement', 15),
     'warm-up': decimal('seconds of flooding before the measurement', 5),
@@ -126,7 +137,7 @@ Fails if a request of the other user fails, or its p99 reaches ${SHORT_SCRIPT.p9
   async run(options) {
     const { source, p99MsMax } = options['endless-scripts'] ? ENDLESS_SCRIPT : SHORT_SCRIPT
     const nodeArgs = ['--require', builtFile('test/process/hostile/pause-monitor.cjs'), options.broker]
-    const broker = await startSecuredBroker([FLOODER, USER], {}, nodeArgs)
+    const broker = await startSecuredBroker([FLOODER, USER, SOCKET_USER], {}, nodeArgs)
     try {
       const probes = await probesOf(broker.ports)
       await measureAll(broker, 'alone', probes, 2)

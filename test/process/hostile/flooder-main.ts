@@ -1,4 +1,5 @@
-import { checkByGrpc, openGrpc, openTls } from './endpoint-clients.ts'
+import { sleep } from '../../support/runtime/wait.ts'
+import { checkByGrpc, openGrpc, openSocket, openTls } from './endpoint-clients.ts'
 import { basic, type Ports } from './secured-broker.ts'
 
 /**
@@ -9,6 +10,8 @@ const ports = JSON.parse(process.argv[2]!) as Ports
 const [user, connections, only, script] = process.argv.slice(3) as [string, string, string, string]
 const HTTP_DEPTH = 16
 const REDIS_DEPTH = 1_000
+const SOCKET_MESSAGE_CALLS = 250
+const SOCKET_DEPTH = 4
 const GRPC_DEPTH = 32
 const RECONNECT_MS = 100
 const responses: Record<string, number> = {}
@@ -52,6 +55,29 @@ function http(method: string, path: string, body?: unknown, depth = HTTP_DEPTH):
   return (load) => pipeline(load, ports.http, '', request, depth, 'HTTP/1.1 ')
 }
 
+/** Keeps `SOCKET_DEPTH` messages of `calls` calls in flight on one WebSocket. Reconnects when it is closed. */
+function socket(
+  method: string,
+  path: string,
+  body: unknown,
+  calls = SOCKET_MESSAGE_CALLS,
+): (load: string) => void {
+  const json = JSON.stringify(body)
+  return async (load) => {
+    for (; ; await sleep(RECONNECT_MS)) {
+      const client = idleSockets.pop() ?? (await openSocket(ports.http, user).catch(() => null))
+      if (client === null) continue
+      const send = async (): Promise<void> => {
+        for (;;)
+          for (const response of client.repeat(calls, method, path, json))
+            count(`${load} ${(await response).status}`, 1)
+      }
+      for (let index = 0; index < SOCKET_DEPTH; index++) void send()
+      await client.closed
+    }
+  }
+}
+
 function redis(command: string, mark: string): (load: string) => void {
   const request = Buffer.from(`${command}\r\n`)
   return (load) => pipeline(load, ports.redis, `AUTH ${user} ${user}\r\n`, request, REDIS_DEPTH, mark)
@@ -76,6 +102,11 @@ const LOADS: Readonly<Record<string, (load: string) => void>> = {
   'http webhooks': http('GET', '/v1/webhooks'),
   'http produce': http('POST', `/v1/topics/${user}/records`, { value: 'x'.repeat(100_000) }, 2),
   'http consume': http('GET', `/v1/topics/${user}/records`, undefined, 1),
+  'socket limit checks': socket('POST', `/v1/limit-checks?domain=${user}`, checks[0]),
+  'socket limit check batches': socket('POST', `/v1/limit-checks?domain=${user}`, checks, 4),
+  'socket locks': socket('PUT', `/v1/locks/${user}`, {}),
+  'socket jobs': socket('POST', `/v1/queues/${user}/jobs`, { payload: 'x'.repeat(100) }),
+  'socket job takes': socket('POST', `/v1/queues/${user}/take`, { max_jobs: 10, wait_ms: 1_000 }),
   'redis counters': redis(`COUNTER.INCR ${user}:c`, '\n'),
   'redis keys': redis(`INCR ${user}:k`, '\n'),
   'redis scripts': redis(`EVAL "${script}" 0`, '\n'),
@@ -84,8 +115,11 @@ const LOADS: Readonly<Record<string, (load: string) => void>> = {
   'grpc limit checks': grpc,
 }
 
-for (const [load, start] of Object.entries(LOADS))
-  if (load.includes(only)) for (let index = 0; index < Number(connections); index++) start(load)
+const selected = Object.entries(LOADS).filter(([load]) => load.includes(only))
+// A handshake would wait behind the user's other loads for most of the run.
+const socketCount = selected.filter(([load]) => load.startsWith('socket')).length * Number(connections)
+const idleSockets = await Promise.all(Array.from({ length: socketCount }, () => openSocket(ports.http, user)))
+for (const [load, start] of selected) for (let index = 0; index < Number(connections); index++) start(load)
 process.stdin.resume().on('end', () => {
   console.log(JSON.stringify(responses))
   process.exit(0)

@@ -2,7 +2,7 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { defineHarness } from '../../harness/define-harness.ts'
-import { decimal, flag, integer, text } from '../../harness/options.ts'
+import { decimal, flag, integer, text, untimed } from '../../harness/options.ts'
 import { median } from '../../support/checkers/statistics.ts'
 import { createTopics } from '../../support/clients/kafka-request-helpers.ts'
 import { WireClient } from '../../support/clients/wire-client.ts'
@@ -10,10 +10,13 @@ import { Child } from '../../support/runtime/child-process.ts'
 import { builtFile, packageRoot } from '../../support/runtime/package-root.ts'
 import { ABUSES, type Abuse } from './dos-attacks.ts'
 import { type Latencies, measureLatencies } from './latency-probe.ts'
+import { SOCKET_ABUSES } from './socket-abuses.ts'
 
 interface Costs {
   readonly turnMs: number
   readonly residentBytes: number
+  /** The heap and the buffers after a garbage collection. */
+  readonly liveBytes: number
 }
 
 interface Result {
@@ -43,8 +46,12 @@ function start(file: string, args: readonly string[]): Child {
 
 async function measure(abuse: Abuse, durationMs: number): Promise<Result> {
   const directory = await mkdtemp(join(tmpdir(), 'millrace-hostile-'))
-  const broker = start('broker-main.js', [directory, 'log.cleaner.backoff.ms=200'])
-  const { port } = await readJsonLine<{ port: number }>(broker)
+  const broker = start('broker-main.js', [
+    directory,
+    'log.cleaner.backoff.ms=200',
+    'http.listener=127.0.0.1:0',
+  ])
+  const { port, httpUrl } = await readJsonLine<{ port: number; httpUrl: string }>(broker)
   const costs = async (): Promise<Costs> => {
     broker.writeLine('costs')
     return await readJsonLine<Costs>(broker)
@@ -54,7 +61,7 @@ async function measure(abuse: Abuse, durationMs: number): Promise<Result> {
     await createTopics(client, [TOPIC])
     await measureLatencies(client, TOPIC, 1000)
     const baseline = await measureLatencies(client, TOPIC, durationMs)
-    const abuser = start('dos-attacker-main.js', [abuse.name, String(port)])
+    const abuser = start('dos-attacker-main.js', [abuse.name, String(port), httpUrl])
     await readJsonLine(abuser)
     await costs()
     const underAbuse = await measureLatencies(client, TOPIC, durationMs)
@@ -92,6 +99,16 @@ function rowOf(results: readonly Result[]): string {
   return `| ${cells.join(' | ')} |`
 }
 
+/** Compares the median run with the abuse's limits, and prints the result. */
+function meetsLimits({ name, limits }: Abuse, results: readonly Result[], isUntimed: boolean): boolean {
+  if (limits === undefined) return true
+  const isSlow = !isUntimed && median(results.map(({ costs }) => costs.turnMs)) > limits.turnMs
+  const liveMib = median(results.map(({ costs }) => costs.liveBytes / MIB))
+  if (isSlow) console.log(`${name}: an event loop iteration took more than ${limits.turnMs} ms`)
+  console.log(`${name}: the broker retained ${liveMib.toFixed(0)} MiB, and the limit is ${limits.liveMib}`)
+  return !isSlow && liveMib <= limits.liveMib
+}
+
 const HEAD = `| abuse | produce p99 alone, ms | under abuse, ms | ratio | fetch p99 alone, ms | under abuse, ms | ratio | longest event loop delay, ms | RSS, MiB |
 | --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |`
 
@@ -101,15 +118,18 @@ export const harness = defineHarness({
     runs: integer('measurements per abuse; the median is reported', 3),
     only: text('run only the abuses whose name contains TEXT', ''),
     write: flag('update the table in docs/internals/test-harnesses.md'),
+    untimed,
   },
   async run(options) {
     const rows: string[] = []
-    for (const abuse of ABUSES.filter(({ name }) => name.includes(options.only))) {
+    let hasPassed = true
+    for (const abuse of [...ABUSES, ...SOCKET_ABUSES].filter(({ name }) => name.includes(options.only))) {
       const results: Result[] = []
       for (let round = 0; round < options.runs; round++)
         results.push(await measure(abuse, options.seconds * 1000))
       rows.push(rowOf(results))
       console.log(rows.at(-1))
+      if (!meetsLimits(abuse, results, options.untimed)) hasPassed = false
     }
     console.log(`\n${[HEAD, ...rows].join('\n')}`)
     if (options.write) {
@@ -122,5 +142,6 @@ export const harness = defineHarness({
       const table = `${BEGIN}\n\n${[HEAD, ...rows].join('\n')}\n\n`
       await writeFile(path, text.slice(0, before) + table + text.slice(after))
     }
+    return hasPassed
   },
 })

@@ -65,8 +65,8 @@ export function cpuMsOf(pid: number): number {
 }
 
 /**
- * Starts the broker. Each user has all permissions on the resources that start with its name, and has a topic
- * and a rate limit domain of that name. The domain has the limit `api`. The user `admin` is a super user.
+ * Starts the broker. Each user has all permissions on the resources that start with its name, and has a topic,
+ * a queue and a rate limit domain of that name. The domain has the limit `api`. The user `admin` is a super user.
  * `overrides` are broker configs, and `nodeArgs` make Node.js run `millrace`.
  */
 export async function startSecuredBroker(
@@ -117,6 +117,7 @@ async function setUp(admin: Http, name: string, hasAcls: boolean): Promise<void>
   const calls = [
     ['POST', '/v1/access/rules', { rules: RESOURCE_TYPES.map((type) => ({ ...rule, type })) }],
     ['PUT', `/v1/limits/api?domain=${name}`, { limit: 1e9, window: '1s', match: { key: '*' } }],
+    ['PUT', `/v1/queues/${name}`, {}],
     ['POST', `/v1/topics/${name}/records`, { value: 'first' }],
   ] as const
   for (const [method, path, body] of hasAcls ? calls : calls.slice(1)) {
