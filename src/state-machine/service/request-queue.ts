@@ -332,7 +332,7 @@ export class RequestQueue {
   /** Removes a lane's first requests. In a serial queue, the lane keeps its position until one of them has run. */
   #take(lane: Lane, count: number): QueuedRequest[] {
     const { queued } = lane
-    lane.queued = queued.splice(count)
+    lane.queued = count === queued.length ? [] : queued.splice(count)
     if (!this.#batching.isSerial && lane.queued.length === 0) this.#lanes.delete(lane)
     return queued
   }
@@ -372,7 +372,8 @@ export class RequestQueue {
   #complete(turns: readonly LaneTurn[], outcome: BatchOutcome<unknown>): number {
     const { replies, outage } = outcome
     if (this.#batching.isSerial) this.#account(turns, outcome)
-    for (const [index, { lane, entries }] of turns.entries()) {
+    for (let index = 0; index < turns.length; index++) {
+      const { lane, entries } = turns[index]!
       const own = replies[index] ?? []
       if (own.length < entries.length) lane.queued = entries.slice(own.length).concat(lane.queued)
       if (own.length > 0) this.#respond(lane, entries, own)
@@ -386,7 +387,8 @@ export class RequestQueue {
   #account(turns: readonly LaneTurn[], { replies, work = [], deferrals = [] }: BatchOutcome<unknown>): void {
     let expensiveWork = 0
     let cheapLane: Lane | null = null
-    for (const [index, { length }] of replies.entries()) {
+    for (let index = 0; index < replies.length; index++) {
+      const { length } = replies[index]!
       const { lane, origin } = turns[index]!
       const turnWork = work[index] ?? 0
       if (lane.chargeTime !== null) this.#hold(origin.user, lane.chargeTime(turnWork / 1_000))
