@@ -16,7 +16,7 @@ export interface Batching {
 /** The client behind a request. Consecutive requests share a turn only if they have the same object. */
 export interface RequestOrigin {
   readonly user: string
-  /** What the origin adds to the size of a batch, for each turn. Default: 0. */
+  /** The size that the origin adds to a batch, for each turn. Default: 0. */
   readonly size?: number
   readonly isRevoked?: (() => boolean) | undefined
 }

@@ -17,7 +17,7 @@ import type { ScriptSources } from './script-sources.ts'
 const ITEM_BYTES = 24
 
 /** Receives a RESP-encoded reply. Must not throw. */
-export type Respond = (encoded: ByteString) => void
+type Respond = (encoded: ByteString) => void
 
 /** The user, database and protocol of a request. `size` estimates the bytes of `caller`. */
 export interface Identity extends RequestOrigin {
