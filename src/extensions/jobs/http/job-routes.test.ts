@@ -1,7 +1,14 @@
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import { describe, expect, it, vi } from 'vitest'
 import { httpRequest } from '../../../../test/support/fakes/http-request.ts'
-import { enqueue, fixture, queue, show, startQueue } from '../../../../test/support/fixtures/queue-fixture.ts'
+import {
+  enqueue,
+  fixture,
+  many,
+  queue,
+  show,
+  startQueue,
+} from '../../../../test/support/fixtures/queue-fixture.ts'
 import { systemEnvironment } from '../../../base/environment.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import { jobService } from '../service.ts'
@@ -103,6 +110,25 @@ it('fetches the jobs that the leader has withheld from a flood of long polls in 
     servedCount += await replyToAll(NO_JOBS)
   }
   expect(servedCount).toBe(FLOOD_SIZE)
+})
+
+it('returns the withheld jobs of a long poll that has no request ID, and leases them once', async () => {
+  startQueue()
+  const payload = 'x'.repeat(20_000)
+  const ids = enqueue(...many(3, { payload: `"${payload}"` }))
+  const submit = vi.fn(async (_route: string, command: JobCommand) => fixture.execute(command))
+  const port = { isUnused: async () => false, submit, featureLevel: 2, environment: systemEnvironment }
+  const route = jobService.code().routes!(port as never).find(({ path }) => path.endsWith('/take'))!
+  const request = {
+    parameters: { queue },
+    body: { owner: 'w', lease_ms: 1_000, max_jobs: 2, wait_ms: 10_000 },
+  }
+  const { body } = await route.handle(httpRequest(request as object as HttpRequest))
+  expect(JSON.parse(String(body)).jobs).toMatchObject(
+    ids.slice(0, 2).map((id) => ({ id, payload, attempt: 1 })),
+  )
+  expect(submit).toHaveBeenCalledTimes(2)
+  expect(show(ids[2])).toMatchObject({ state: 'waiting' })
 })
 
 it("skips each page of other users' queues in a time slice of its own", async () => {
