@@ -11,8 +11,8 @@ const FRAGMENTS = 2_000
 const PINGS = 1_000
 /** The target for one event loop iteration (ADR 69). */
 const TURN_MS_MAX = 50
-/** An idle broker, and twice a user's 32 MiB of request memory. */
-const LIVE_MIB_MAX = 100
+/** An idle broker retains about 40 MiB. The estimate of a user's 32 MiB of request memory can be half the truth. */
+const LIVE_MIB_MAX = 128
 
 /** An abuse that calls `send` on each connection that has sent its earlier output. It replaces closed connections. */
 function overSockets(name: string, send: (socket: CallSocket) => void, count = CONNECTIONS): Abuse {
