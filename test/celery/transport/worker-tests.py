@@ -143,6 +143,23 @@ def test_a_worker_hides_its_key_and_goes_on_without_a_queue_that_it_may_not_read
     assert CONFIG["options"]["token"] not in json.dumps(statistics)
 
 
+def test_the_long_poll_of_an_only_queue_ends_when_the_queues_change(shop):
+    shop.configure({"lease": 600})
+    worker = shop.worker("--queues", "celery")
+    assert shop.send("echo", 1).get(60) == 1
+    shop.app.control.add_consumer("added", reply=True, limit=1, timeout=60)
+    assert shop.send("echo", 2, queue="added").get(60) == 2
+    shop.app.control.cancel_consumer("celery", reply=True, limit=1, timeout=60)
+    shop.send("echo", 3)
+    assert shop.send("echo", 4, queue="added").get(60) == 4
+    relay = relay_of(worker)
+
+    worker.terminate()
+
+    assert (worker.wait(60), os.path.exists(f"/proc/{relay}")) == (0, False)
+    assert [(job.state, job.attempt) for job in shop.jobs()] == [("completed", 1), ("waiting", 0)]
+
+
 def test_remote_control_and_broadcasts(shop):
     shop.worker("--queues", "everyone")
     shop.wait_for_workers(1)

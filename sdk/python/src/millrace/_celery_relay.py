@@ -52,7 +52,8 @@ from .errors import MillraceError, PermissionDeniedError, QueueNotFoundError
 # After the worker has exited or closed its connection: the time for the last reports.
 FLUSH_SECONDS = 5
 _BATCH_JOBS_MAX = 1000
-# The least time between two reports, or two takes that empty a queue. A stream of tasks then forms batches.
+# The least time between two takes that empty a queue. A stream of tasks then forms batches.
+# Outcomes linger twice as long, so that they share a request with the starts of the next batch.
 # A start does not linger, because a slot waits for it. Those that arrive during a request share the next one.
 _LINGER_SECONDS = 0.01
 RELEASE = {"action": "release", "safe_to_repeat": True}
@@ -82,6 +83,7 @@ class _Relay(AsyncRunner):
         super().__init__(Transport(settings["urls"], settings["options"]), stop_timeout=0)
         self._duration: float = settings["lease"]
         self._reader, self._writer = reader, writer
+        self._events: list[bytes] = []
         self._parent = os.getppid()
         self._owner = f"{default_owner().rpartition(':')[0]}:{self._parent}:{uuid.uuid4().hex[:6]}"
         self._tags = count()
@@ -95,6 +97,7 @@ class _Relay(AsyncRunner):
         self._takes = 0
         """The number of takes whose outcome is unknown."""
         self._turn = asyncio.Lock()
+        self._poll: asyncio.Task[tuple[JsonObject, float]] | None = None
         self._failing: set[str] = set()
         self._denied: set[str] = set()
         self._is_closed = False
@@ -118,7 +121,7 @@ class _Relay(AsyncRunner):
                     self._withdraw(lease, "lost")
             await self._within(self._duration * RETRY_FRACTION, has_ended)
         # The worker's jobs need not wait for their leases to expire. Its outcomes must arrive first.
-        self._consumed = []
+        self._apply({"queues": [], "prefetch": 0})
         for lease in self._leases.values():
             if lease.awaits_start:
                 lease.report = RELEASE
@@ -138,7 +141,10 @@ class _Relay(AsyncRunner):
         if "close" in command:
             self._is_closed = True
         elif "queues" in command:
-            self._consumed, self._prefetch = command["queues"], command["prefetch"] or _BATCH_JOBS_MAX
+            prefetch = command["prefetch"] or _BATCH_JOBS_MAX
+            if self._poll and (command["queues"] != self._consumed or prefetch < self._prefetch):
+                self._poll.cancel()
+            self._consumed, self._prefetch = command["queues"], prefetch
             for queue in {*self._consumed} - self._known_queues:
                 self._known_queues.add(queue)
                 self._start_loop(self._take_jobs(queue))
@@ -156,14 +162,14 @@ class _Relay(AsyncRunner):
         return max(0, self._prefetch - self._unacknowledged) if queue in self._consumed else 0
 
     async def _take_jobs(self, queue: str) -> None:
-        """Waits for a job without leasing it, and then fills the free slots. An empty queue holds no slot."""
+        """Fills the free slots. If queues share them, an empty one waits for a job without holding a slot."""
         wait = {"max_jobs": 0, "wait_ms": milliseconds(LONG_POLL_SECONDS_MAX)}
         is_empty = False
         while True:
             await self._until(lambda: self._free_slots(queue))
             began_at = time.monotonic()
             try:
-                if is_empty:
+                if is_empty and self._consumed != [queue]:
                     response, _ = await self._send(queue, "take", lambda: {"owner": self._owner, **wait})
                     is_empty = not response["available"]
                 elif is_empty := await self._take(queue):
@@ -189,7 +195,7 @@ class _Relay(AsyncRunner):
             if not (slots := min(self._free_slots(queue), _BATCH_JOBS_MAX)):
                 return False
             self._takes += 1
-            take = asyncio.create_task(self._send(queue, "take", lambda: {**request, "max_jobs": slots}))
+            take = asyncio.create_task(self._resolve_take(queue, {**request, "max_jobs": slots}))
             # The other queues do not wait for one whose leader is unavailable.
             await asyncio.wait([take], timeout=1)
         try:
@@ -209,6 +215,21 @@ class _Relay(AsyncRunner):
                 self._apply({"tag": lease.tag, "report": RELEASE})
         self._notify()
         return len(response["jobs"]) < slots
+
+    async def _resolve_take(self, queue: str, request: JsonObject) -> tuple[JsonObject, float]:
+        """A worker's only queue waits with its slots, so the commit that enqueues a job also leases it."""
+        if self._consumed == [queue]:
+            # A lease counts from when the request was sent, so the wait must be a small part of the lease.
+            wait = {"wait_ms": milliseconds(min(self._duration / 4, LONG_POLL_SECONDS_MAX))}
+            self._poll = asyncio.create_task(self._send(queue, "take", lambda: request | wait))
+            with suppress(asyncio.CancelledError):
+                return await self._poll
+            if queue in self._failing:
+                return {"jobs": []}, 0  # An outage must not delay the exit of an idle worker.
+        # After a cancelled poll, this returns the jobs that it has leased.
+        return await self._send(
+            queue, "take", lambda: request if queue in self._consumed else {**request, "max_jobs": 0}
+        )
 
     async def _report_jobs(self, queue: str) -> None:
         """Sends outcomes and renewals, one request at a time. Renews a lease until the broker rejects it."""
@@ -239,7 +260,7 @@ class _Relay(AsyncRunner):
             for (lease, report), result in zip(batch, response["results"], strict=True):
                 self._apply_status(queue, lease, report, result["status"], sent_at)
             self._notify()
-            linger = sent_at + _LINGER_SECONDS - time.monotonic()
+            linger = sent_at + 2 * _LINGER_SECONDS - time.monotonic()
             await self._within(linger, lambda: any(lease.awaits_start for lease in leases))
         del self._by_queue[queue]
 
@@ -301,8 +322,15 @@ class _Relay(AsyncRunner):
         task.add_done_callback(self._loops.discard)
 
     def _write(self, **event: object) -> None:
+        """The events of one event loop iteration wake the worker once."""
+        if not self._events:
+            asyncio.get_running_loop().call_soon(self._flush)
+        self._events.append(encode(event, "event", sys.maxsize) + b"\n")
+
+    def _flush(self) -> None:
         if not self._writer.is_closing():
-            self._writer.write(encode(event, "event", sys.maxsize) + b"\n")
+            self._writer.write(b"".join(self._events))
+        self._events.clear()
 
     async def _within(self, seconds: float, condition: Callable[[], object]) -> None:
         deadline = time.monotonic() + seconds

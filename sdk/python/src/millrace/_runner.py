@@ -91,22 +91,30 @@ class AsyncRunner(ABC):
     def _notify(self, _: object = None) -> None:
         """Makes every `_until` call evaluate its arguments again."""
         while self._waiters:
-            self._waiters.pop().set_result(None)
+            _wake(self._waiters.pop())
 
     async def _until(
         self, condition: Callable[[], object], deadline: Callable[[], float] = lambda: math.inf
     ) -> None:
         """Waits until the condition is true, or until the deadline on the monotonic clock."""
         while not condition() and (remaining := deadline() - time.monotonic()) > 0:
-            waiter = asyncio.get_running_loop().create_future()
-            self._waiters.add(waiter)
+            loop = asyncio.get_running_loop()
+            self._waiters.add(waiter := loop.create_future())
+            timer = None if remaining == math.inf else loop.call_later(remaining, _wake, waiter)
             try:
-                await asyncio.wait([waiter], timeout=None if remaining == math.inf else remaining)
+                await waiter
             finally:
                 self._waiters.discard(waiter)
+                if timer:
+                    timer.cancel()
 
     def _stop_deadline(self) -> float:
         return math.inf if self._stop_at is None else self._stop_at
+
+
+def _wake(waiter: asyncio.Future[None]) -> None:
+    if not waiter.done():
+        waiter.set_result(None)
 
 
 def _log_failure(task: asyncio.Task[None]) -> None:

@@ -78,7 +78,7 @@ class Delivery:
             if self.decision:
                 self.decide(self.decision)
             elif not self.is_start_requested:
-                self._send(acknowledge=not acks_late)
+                self._send(acknowledge=not acks_late, may_wait=resume is not None)
             self.is_start_requested = True
 
     def decide(self, decision: Decision) -> None:

@@ -65,6 +65,8 @@ def _tracking(base: Any, worker: Any) -> type:
         def _wait_for_start(self) -> None:
             """Raises the error by which Celery skips a task, unless the broker has stored the start."""
             delivery = self.message.delivery
+            if delivery.is_dispatched:
+                return
             delivery.request_start(self.task.acks_late)
             if not delivery.dispatch():
                 if delivery.decision == "cancelled":

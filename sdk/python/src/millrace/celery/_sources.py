@@ -11,11 +11,9 @@ from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
-from datetime import timedelta
+from datetime import datetime, timedelta
 from functools import partial
 from typing import Any
-
-from celery.utils.time import maybe_iso8601
 
 from .. import errors
 from .._celery_relay import FLUSH_SECONDS, RELEASE
@@ -127,6 +125,8 @@ class Jobs(Source):
         self._calls: deque[Callable[[], object]] = deque()
         # A cold shutdown runs in a signal handler, which can interrupt the holder of a lock.
         self._lock = threading.RLock()
+        self._unsent: list[bytes] = []
+        self._is_delivering = False
         self._error: Exception | None = None
         self._peer.setblocking(False)
         self._relay, relay_input = socket.socketpair()
@@ -156,10 +156,15 @@ class Jobs(Source):
             self.socket.recv(_RECEIVE_BYTES)
         if self._error:
             raise self._error
-        while self._calls:
-            self._calls.popleft()()
-            if self._calls and time.monotonic() > deadline:
-                return self._wake()
+        try:
+            self._is_delivering = True
+            while self._calls:
+                self._calls.popleft()()
+                if self._calls and time.monotonic() > deadline:
+                    return self._wake()
+        finally:
+            self._is_delivering = False
+            self._flush()
 
     def close(self) -> None:
         """Returns the jobs that have not started. The relay renews the others until their tasks end."""
@@ -233,7 +238,9 @@ class Jobs(Source):
             payload = message_of(job, name)
             payload["properties"]["delivery_tag"] = tag
             message = self._message(payload)
-            message.enqueued_at = maybe_iso8601(job["enqueued_at"]).timestamp()
+            message.enqueued_at = datetime.fromisoformat(
+                job["enqueued_at"].replace("Z", "+00:00")
+            ).timestamp()
         except Exception as error:
             logger.error("job %s in queue %s is not a Celery task: %r", job["id"], queue, error)
             return delivery.end(failure(error))
@@ -247,16 +254,26 @@ class Jobs(Source):
             logger.exception("failed to deliver job %s in queue %s", job["id"], queue)
             delivery.end(failure(error))
 
-    def _report(self, tag: int, **command: object) -> None:
+    def _report(self, tag: int, **command: Any) -> None:
         # A concurrent withdrawal may have removed the delivery.
         if "report" in command:
             self.deliveries.pop(tag, None)
         self._send(tag=tag, **command)
 
-    def _send(self, **command: object) -> None:
+    def _send(self, *, may_wait: bool = False, **command: object) -> None:
+        """The starts of one call of `deliver` wait for its end, so that they share a request."""
+        line = json.dumps(command).encode() + b"\n"
+        with self._lock:
+            self._unsent.append(line)
+            if not (may_wait and self._is_delivering):
+                self._flush()
+
+    def _flush(self) -> None:
         # If the relay has ended, `deliver` raises the error, and the leases expire.
         with self._lock, suppress(ConnectionError):
-            self._relay.sendall(json.dumps(command).encode() + b"\n")
+            lines, self._unsent = self._unsent, []
+            if lines:
+                self._relay.sendall(b"".join(lines))
 
 
 def _plain(option: object) -> object:
