@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from contextlib import closing
 from selectors import SelectSelector
 from typing import Any
-from unittest.mock import patch
+from unittest.mock import AsyncMock, patch
 
 import httpx
 import pytest
@@ -52,6 +52,7 @@ def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
 def broker(monkeypatch: pytest.MonkeyPatch) -> FakeBroker:
     fake = FakeBroker()
     monkeypatch.setattr(httpx, "AsyncHTTPTransport", lambda **_: fake)
+    monkeypatch.setattr(Session, "_upgrade", AsyncMock())
 
     async def send(session: BlockingSession, url: str, request: Request, timeout: float) -> Response:
         return block_on_loop(Session(session._tls).send(url, request, timeout))

@@ -63,3 +63,4 @@ def test_greenlets_share_a_client_and_see_no_event_loop(server: Server, patched:
     source = Path(__file__).parents[1] / "src"
     url = server.url.replace("127.0.0.1", "localhost")
     subprocess.run([sys.executable, "-c", PROGRAM, patched, url], cwd=source, check=True, timeout=120)
+    assert not server.upgrades

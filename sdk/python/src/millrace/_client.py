@@ -35,6 +35,7 @@ class AsyncMillrace(TaskDeclarations):
 
     def __init__(self, urls: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]) -> None:
         super().__init__(Transport(urls, options))
+        self._transport.uses_socket = True
         self.limits = AsyncLimits(self._transport)
         self.counters = AsyncCounters(self._transport)
         self.locks = AsyncLocks(self._transport)
@@ -79,6 +80,7 @@ class Millrace(TaskDeclarations):
     def __init__(self, urls: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]) -> None:
         self._inner = AsyncMillrace(urls, **options)
         super().__init__(self._inner._transport)
+        self._transport.uses_socket = False
         self.limits = Limits(self._inner.limits)
         self.counters = Counters(self._inner.counters)
         self.locks = Locks(self._inner.locks)

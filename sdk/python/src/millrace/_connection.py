@@ -35,6 +35,10 @@ class Response(NamedTuple):
     content: bytes
 
 
+def no_response(timeout: float) -> httpx.ReadTimeout:
+    return httpx.ReadTimeout(f"no response within {timeout:.3g} s")
+
+
 class Connection:
     """A keep-alive connection, for one thread at a time. Its timeouts are totals, not for each packet."""
 

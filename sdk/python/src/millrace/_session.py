@@ -8,7 +8,7 @@ import threading
 import time
 import uuid
 from collections import defaultdict
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator, Mapping
 from contextlib import AbstractAsyncContextManager, contextmanager, nullcontext, suppress
 from http.client import HTTPException
 from importlib import import_module
@@ -18,14 +18,18 @@ import httpx
 
 from ._batcher import Batcher
 from ._bridge import block_on, start_thread
-from ._connection import IDLE_SECONDS_MAX, Connection, Request, Response
+from ._connection import IDLE_SECONDS_MAX, Connection, Request, Response, no_response
 from ._lease import Lease
+from ._socket import Socket
 from .errors import MillraceError
 
 CLOSE_WAIT_SECONDS = 3
 LANE_REQUESTS_MAX = 32
 IDLE_CONNECTIONS_MAX = 2 * LANE_REQUESTS_MAX
+# The least time between two upgrades at one URL. A proxy or an older broker rejects every one.
+UPGRADE_INTERVAL_SECONDS = 60
 _ONE_CONNECTION = httpx.Limits(max_connections=1, keepalive_expiry=IDLE_SECONDS_MAX)
+_UPGRADE_SECONDS_MAX = 2
 _CLOSED = "the client was closed during the request"
 
 T = TypeVar("T")
@@ -108,7 +112,7 @@ class BlockingSession(_BaseSession):
                 return response
         except (OSError, HTTPException) as error:
             if isinstance(error, TimeoutError):
-                raise _no_response(timeout) from None
+                raise no_response(timeout) from None
             if not self._is_closed:
                 raise httpx.ReadError(str(error)) from error
         finally:
@@ -138,15 +142,18 @@ def _reuse(idle: list[Connection]) -> Connection | None:
     return None
 
 
-def _no_response(timeout: float) -> httpx.ReadTimeout:
-    return httpx.ReadTimeout(f"no response within {timeout:.3g} s")
-
-
 class Session(_BaseSession):
     """The connections, idempotency slots and background tasks of one client in one event loop."""
 
-    def __init__(self, tls: ssl.SSLContext) -> None:
+    def __init__(self, tls: ssl.SSLContext, credentials: Mapping[str, str] | None = None) -> None:
+        """Requests whose credentials are these headers share a WebSocket. All others use HTTP."""
         super().__init__(tls, asyncio.Semaphore)
+        self._credentials = credentials
+        self._sockets: dict[str, Socket] = {}
+        self._retired: set[Socket] = set()
+        self._upgrade_at: dict[str, float] = {}
+        self._responsive: set[str] = set()
+        """The URLs whose last request has succeeded over HTTP."""
         self.runners: dict[asyncio.Task[None], Callable[[float], None]] = {}
         """The task and `stop` method of each running worker and election."""
         self.lock_leases: set[Lease] = set()
@@ -168,7 +175,44 @@ class Session(_BaseSession):
             task.exception()  # Prevents asyncio from logging the error of an abandoned request.
 
     async def send(self, url: str, request: Request, timeout: float) -> Response:
-        """Sends a request once. The timeout covers everything from DNS to the response's last byte."""
+        """Sends a request once. The timeout covers everything from DNS to the response's last byte.
+
+        HTTP carries the first request to a URL, so a wrong address or credential costs no upgrade.
+        """
+        own = self._credentials
+        if own is None or request.headers.get("authorization") != own.get("authorization"):
+            return await self._send_http(url, request, timeout)
+        if url in self._responsive:
+            self._responsive.remove(url)
+            began_at = time.monotonic()
+            if began_at >= self._upgrade_at.get(url, began_at):
+                await self._upgrade(url, own, timeout / 2)
+                timeout = max(timeout / 2, began_at + timeout - time.monotonic())
+        connection = self._sockets.get(url)
+        if connection and connection.is_usable() and (response := await connection.send(request, timeout)):
+            return response
+        response = await self._send_http(url, request, timeout)
+        if response.status < 300:
+            self._responsive.add(url)
+        return response
+
+    async def _upgrade(self, url: str, credentials: Mapping[str, str], timeout: float) -> None:
+        """Opens a URL's WebSocket. Other requests use HTTP meanwhile, and after a failure."""
+        if previous := self._sockets.get(url):
+            if previous.is_usable():
+                return
+            self._retired = {each for each in (*self._retired, previous) if not each.is_closed}
+        self._upgrade_at[url] = time.monotonic() + UPGRADE_INTERVAL_SECONDS
+        connection = self._sockets[url] = Socket(url)
+        try:
+            with suppress(OSError, httpx.ReadTimeout):
+                opening = connection.open(self._tls, credentials)
+                await self._within(min(timeout, _UPGRADE_SECONDS_MAX), opening)
+        finally:
+            if not connection.is_usable():
+                connection.close()
+
+    async def _send_http(self, url: str, request: Request, timeout: float) -> Response:
         is_abandoned = False
 
         async def trace(event: str, _: object) -> None:
@@ -179,18 +223,24 @@ class Session(_BaseSession):
         method, target, headers, content = request
         extensions = {"timeout": httpx.Timeout(timeout, connect=timeout / 2).as_dict(), "trace": trace}
         message = httpx.Request(method, url + target, headers=headers, content=content, extensions=extensions)
+        try:
+            response = await self._within(timeout, self._exchange(message))
+        finally:
+            is_abandoned = True
+        return Response(response.status_code, response.headers, response.content)
+
+    async def _within(self, timeout: float, work: Coroutine[Any, Any, T]) -> T:
         # Before Python 3.12, asyncio.wait_for can swallow a cancellation of the caller.
-        task = self.spawn(self._exchange(message))
+        task = self.spawn(work)
         try:
             done, _ = await asyncio.wait([task], timeout=timeout)
         finally:
-            is_abandoned = task.cancel()
+            task.cancel()
         if not done:
-            raise _no_response(timeout)
+            raise no_response(timeout)
         if task.cancelled():
             raise MillraceError(_CLOSED)
-        response = task.result()
-        return Response(response.status_code, response.headers, response.content)
+        return task.result()
 
     async def _exchange(self, request: httpx.Request) -> httpx.Response:
         idle = self._idle[request.url.netloc]
@@ -220,7 +270,10 @@ class Session(_BaseSession):
         self.batcher.close()
         for task in self._tasks:
             task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        for connection in (*self._sockets.values(), *self._retired):
+            connection.close(MillraceError(_CLOSED))
+        # A connection releases its socket in the next iteration of the event loop.
+        await asyncio.gather(*self._tasks, asyncio.sleep(0), return_exceptions=True)
         for idle in self._idle.values():
             while idle:
                 await idle.pop().aclose()

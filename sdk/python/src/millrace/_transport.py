@@ -74,6 +74,8 @@ class Transport:
         self._has_response = False
         self._sessions: dict[tuple[object, asyncio.AbstractEventLoop], Session] = {}
         self._blocking_sessions: dict[object, BlockingSession] = {}
+        self.uses_socket = False
+        """Whether event loops send requests over a WebSocket. Only the asyncio client's do (ADR 130)."""
         self._is_closed = False
         self._is_routing = options.get("routing", True)
         self.router = Router(
@@ -90,7 +92,9 @@ class Transport:
             for process, loop in list(self._sessions):
                 if loop.is_closed():
                     self._sessions.pop((process, loop), None)
-            self._sessions[key] = Session(self._tls(ssl.SSLContext))
+            self._sessions[key] = Session(
+                self._tls(ssl.SSLContext), self._headers if self.uses_socket else None
+            )
         return self._sessions[key]
 
     @property
