@@ -20,11 +20,6 @@ export interface RespCall {
   readonly size: number
   /** Parses an argument as a safe integer, or returns null if it is not one. */
   integer(index: number): number | null
-  /**
-   * Calls `callback` after the commands that have already arrived from all clients are read. Lets handlers
-   * batch their work.
-   */
-  defer(callback: () => void): void
 }
 
 /** A Redis command that the broker serves if `resp.listener` is set. */

@@ -84,7 +84,7 @@ export const respCommands: FuzzTarget = {
 
 /** Parses a stream incrementally. `nextEnd` returns the end of the next chunk. */
 function read(stream: Buffer, nextEnd: (end: number) => number) {
-  const reader = new CommandReader(() => {})
+  const reader = new CommandReader()
   let parsed = ''
   let count = 0
   let position = 0

@@ -10,7 +10,7 @@ import {
 } from './command-reader.ts'
 
 function createReader(): CommandReader {
-  return new CommandReader(() => {})
+  return new CommandReader()
 }
 
 /** Returns the parsed commands, the number of unparsed bytes, and the protocol error, if any. */
@@ -113,9 +113,8 @@ it.each([
 ])(
   'reports "%s" unless the command accepts large input, and skips it byte by byte',
   (error, count, length) => {
-    const reader = new CommandReader(
-      () => {},
-      (name) => (name === 'LARGE' ? () => ({ value: 2 ** 20, command: 2 ** 21, advice: '' }) : undefined),
+    const reader = new CommandReader((name) =>
+      name === 'LARGE' ? () => ({ value: 2 ** 20, command: 2 ** 21, advice: '' }) : undefined,
     )
     const args = Array.from({ length: count }, () => 'x'.repeat(length))
     const bytes = encodeArray(['small', ...args])

@@ -54,7 +54,6 @@ const HTTP_TOKEN = /^(?:POST|PUT|HEAD|OPTIONS|DELETE|PATCH|CONNECT|TRACE|HOST:)$
  *     ECHO hi\r\n                             an inline command
  */
 export class CommandReader implements RespCall {
-  readonly defer: RespCall['defer']
   #bytes: Buffer = Buffer.alloc(0)
   readonly #starts = new Int32Array(LARGE_ARGS_MAX)
   readonly #ends = new Int32Array(LARGE_ARGS_MAX)
@@ -76,12 +75,8 @@ export class CommandReader implements RespCall {
   /** The authenticated user. The connection sets it before handling each command. */
   principal = ANONYMOUS
 
-  constructor(
-    afterTurn: RespCall['defer'],
-    limitsOf: (name: string) => RespCommand['inputLimits'] = () => undefined,
-  ) {
+  constructor(limitsOf: (name: string) => RespCommand['inputLimits'] = () => undefined) {
     this.#limitsOf = limitsOf
-    this.defer = afterTurn
   }
 
   /**

@@ -68,11 +68,10 @@ export class RespListener {
       waitingMax: pendingCommandsMax,
       waitingPerUserMax: Math.ceil(pendingCommandsMax / 2),
     })
-    const afterTurn = (callback: () => void) => environment.defer(callback)
     const table = new RespCommandTable([...commands, ...builtInCommands])
     this.#context = {
       commands: table,
-      reader: new CommandReader(afterTurn, (name) => table.get(name)?.command.inputLimits),
+      reader: new CommandReader((name) => table.get(name)?.command.inputLimits),
       scratch: Buffer.allocUnsafeSlow(READ_BUFFER_BYTES),
       log: new LogThrottle(logger, environment),
       environment,
