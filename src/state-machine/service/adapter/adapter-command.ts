@@ -7,6 +7,7 @@ import type { SourceLimit, SourcePosition, SourceSlice } from '../input/inbox.ts
 import type { FenceRejection, ResolvedFence } from '../requests/fencing-token-store.ts'
 import type { RetryRejection } from '../requests/idempotency-store.ts'
 import type { RelayCommand, RowResults } from '../requests/relayed-rows.ts'
+import type { ExpireItems } from '../requests/session.ts'
 import type { FoundRecord, PartitionId, ValueWrite } from '../service-machine.ts'
 import type { AdapterEvent, InternalEvent } from './adapter-event.ts'
 
@@ -30,6 +31,7 @@ export type AdapterCommand<Command> =
       readonly onDecided?: (reply: unknown) => void
     }
   | RelayCommand
+  | ExpireItems
   | { readonly kind: 'consume'; readonly slice: SourceSlice }
   /**
    * Wall-clock timers have fired. `records` maps a timer ID to its record, or to null if the record was

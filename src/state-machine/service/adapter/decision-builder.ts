@@ -1,7 +1,7 @@
 import { type DecisionContext, EMPTY_DECISION, SHARED_BATCH_BYTES_MAX } from '../../state-machine.ts'
 import { effectRecordBytes, type OutputBuffer } from '../output-buffer/output-buffer.ts'
 import type { IdempotencyStore } from '../requests/idempotency-store.ts'
-import type { SessionTable } from '../requests/session-table.ts'
+import { expiryTimerOf, type SessionTable } from '../requests/session-table.ts'
 import type { Effect, ServiceContext, ServiceDecision } from '../service-machine.ts'
 import { toValueBlocks } from '../values/value-block.ts'
 import type { ValueStore } from '../values/value-store.ts'
@@ -50,6 +50,7 @@ export class DecisionBuilder<Command, Event, Reply> {
       for (const internal of toValueBlocks(values)) events.push({ internal, event: null })
     const internal = itemReplies && sessions.itemsEvent(itemReplies, context)
     if (internal) events.push({ internal, event: null })
+    const ownTimers = timers.length === 0 ? NONE : timers.map(toAdapterTimer)
     let replies = decision.replies ?? NONE
     if (replies.length > 0 && idempotency.hasPending)
       replies = idempotency.storeReplies(replies, events, context)
@@ -58,7 +59,7 @@ export class DecisionBuilder<Command, Event, Reply> {
     return {
       events,
       replies,
-      timers: timers.length === 0 ? NONE : timers.map(toAdapterTimer),
+      timers: internal ? [...ownTimers, expiryTimerOf(internal)] : ownTimers,
       effects: effects.length === 0 ? NONE : this.#addEffects(effects, events, context.wallMs),
       next: next && (() => this.build(next(), context)),
     }

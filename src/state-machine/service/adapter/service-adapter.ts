@@ -302,6 +302,8 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
           : EMPTY_DECISION
       case 'limit':
         return internalDecision(this.inbox.limitEvents(command))
+      case 'expire-items':
+        return internalDecision([this.#sessions.expiryEvent(command, context)])
       case 'relocate':
         return internalDecision(toValueBlocks(command.values))
       case 'producer':
@@ -361,7 +363,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
   }
 
   resume(context: DecisionContext): AdapterDecision<Command, Event, Reply> {
-    this.#sessions.resume(context.wallMs)
+    const expiryTimers = this.#sessions.resume(context.wallMs)
     const resumed = this.machine.resume?.(this.contextFactory.create(context))
     const outcome = this.decisions.build(resumed ?? NO_CHANGE, context)
     // The sender must deliver all records that earlier leaders left in the output buffer.
@@ -370,7 +372,8 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
       lastSequence: this.outputBuffer.rangeOf(target)!.nextSequence - 1,
     }))
     const events = [...internalDecision(this.logStart.acceptanceEvents()).events, ...outcome.events]
-    return { ...outcome, events, effects: [...pending, ...(outcome.effects ?? [])] }
+    const timers = [...expiryTimers, ...outcome.timers]
+    return { ...outcome, events, timers, effects: [...pending, ...(outcome.effects ?? [])] }
   }
 
   /** Makes later checkpoints omit the stored replies that have expired, even if no request arrives. */

@@ -90,7 +90,7 @@ export class ServiceContextFactory {
       random,
       principal,
       storesReply,
-      itemReplyOf: (user, sender, item) => sessions.itemReplyOf(user, sender, item, wallMs),
+      itemReplyOf: (user, sender, item) => sessions.itemReplyOf(user, sender, item),
       readValue: values.readValue,
       tryReadValues: values.tryReadValues,
       denialOf: access.denialOf,

@@ -2,26 +2,31 @@ import { unpack } from 'msgpackr'
 import { describe, expect, it } from 'vitest'
 import { fakeServiceContext } from '../../../../test/support/fakes/service-context.ts'
 import { silentLogger } from '../../../base/logger.ts'
-import type { ClientCommand } from '../adapter/adapter-command.ts'
+import type { AdapterCommand, ClientCommand } from '../adapter/adapter-command.ts'
 import { type AdapterEvent, adapterCodec } from '../adapter/adapter-event.ts'
 import { PoisonPills } from '../adapter/poison-pills.ts'
 import { ServiceAdapter } from '../adapter/service-adapter.ts'
-import { unlimitedMemory } from '../memory-budget.ts'
 import { messagePackCodec } from '../message-pack-codec.ts'
 import type { ServiceMachine, Session } from '../service-machine.ts'
 import { REPLIES_LOST } from './idempotency-store.ts'
-import type { SessionEvent } from './session.ts'
-import { ITEM_RETENTION_MS, ITEMS_MAX, SessionTable } from './session-table.ts'
+import { ITEM_RETENTION_MS, ITEMS_MAX } from './session-table.ts'
 
 type Command = { readonly kind: string; readonly reply?: string; readonly session?: Session }
 
 const CODEC = adapterCodec(messagePackCodec<object>())
-/** Replies with the command's `reply`, except to 'wait'. */
+/** Replies with the command's `reply`, except to 'wait'. 'items' stores the comma-separated items in `reply`. */
 const MACHINE: ServiceMachine<Command, object, unknown> = {
-  decide: ({ kind, reply }, requestId) => ({
-    events: [],
-    replies: kind === 'wait' ? [] : [{ requestId, reply, isRepeatable: kind === 'read' }],
-  }),
+  decide({ kind, reply }, requestId, { itemReplyOf }) {
+    if (kind === 'items') {
+      const replies = new Map(reply!.split(',').map((item) => [item, 'ok']))
+      return { events: [], itemReplies: { user: 'ann', sender: 'q', replies } }
+    }
+    const sent = kind === 'find-item' ? itemReplyOf('ann', 'q', reply!) : reply
+    return {
+      events: [],
+      replies: kind === 'wait' ? [] : [{ requestId, reply: sent, isRepeatable: kind === 'read' }],
+    }
+  },
   sessionOf: ({ session }) => session,
   apply() {},
   checkpoint: () => [].values(),
@@ -49,15 +54,16 @@ function load(events: Iterable<AdapterEvent<object> | null> = [], timeline = 0) 
   }
   for (const event of events) if (event !== null) append(event)
   let requestId = 0
-  const submit = (command: Command, origin: Partial<ClientCommand<Command>> = {}, featureLevel = 2) => {
-    const context = { ...fakeServiceContext(), featureLevel }
-    const { events, replies } = adapter.decide({ kind: 'command', command, ...origin }, requestId++, context)
-    events.forEach(append)
-    return replies[0]?.reply
+  const decide = (command: AdapterCommand<Command>, featureLevel = 2, wallMs = 0) => {
+    const decision = adapter.decide(command, requestId++, { ...fakeServiceContext(wallMs), featureLevel })
+    decision.events.forEach(append)
+    return decision
   }
+  const submit = (command: Command, origin: Partial<ClientCommand<Command>> = {}, featureLevel = 2) =>
+    decide({ kind: 'command', command, ...origin }, featureLevel).replies[0]?.reply
   const send = (sequence: number, reply: string, kind = 'write', sender = 'a', followsFailure = false) =>
     submit({ kind, reply, session: { sender, sequence, followsFailure } })
-  return { adapter, log, submit, send }
+  return { adapter, log, decide, submit, send }
 }
 
 describe("a broker's session", () => {
@@ -127,24 +133,36 @@ describe('a slot', () => {
   })
 })
 
-it("keeps a user's newest items, restarts their retention on a new leader, and then frees their memory", () => {
-  const { responses } = unlimitedMemory()
-  const table = new SessionTable(responses)
-  const replies = Array.from({ length: ITEMS_MAX + 1 }, (_, item) => [`${item}`, '', 'ok'] as const)
-  const session = { type: 'items', user: 'ann', sender: 'q', sequence: 0 } as const
-  table.apply({
-    kind: 'session',
-    ...session,
-    atMs: 0,
-    timeline: 0,
-    isLegacy: false,
-    replies,
-  } satisfies SessionEvent)
-  table.resume(ITEM_RETENTION_MS)
-  const has = (user: string, item: number) =>
-    table.itemReplyOf(user, 'q', `${item}`, ITEM_RETENTION_MS) === 'ok'
-  expect([has('ann', 0), has('ann', 1), has('bob', 1)]).toEqual([false, true, false])
-  table.removeExpired(ITEM_RETENTION_MS)
-  table.removeExpired(2 * ITEM_RETENTION_MS)
-  expect(responses.usedBytes).toBe(0)
+describe('the items of a user and sender', () => {
+  const store = (reply: string) => ({ kind: 'command', command: { kind: 'items', reply } }) as const
+  const has = ({ decide }: ReturnType<typeof load>, reply: string, wallMs = 0) =>
+    decide({ kind: 'command', command: { kind: 'find-item', reply } }, 2, wallMs).replies[0]!.reply === 'ok'
+
+  it('are limited to the newest, and hidden from other users', () => {
+    const leader = load()
+    leader.decide(store(Array.from({ length: ITEMS_MAX + 1 }, (_, item) => item).join()))
+    expect([has(leader, '0'), has(leader, '1')]).toEqual([false, true])
+    expect(
+      leader.adapter.contextFactory.create(fakeServiceContext()).itemReplyOf('bob', 'q', '1'),
+    ).toBeUndefined()
+  })
+
+  it('outlast a step of the wall clock', () => {
+    const leader = load()
+    leader.decide(store('a'))
+    leader.adapter.expireReplies(2 * ITEM_RETENTION_MS)
+    expect(has(leader, 'a', 2 * ITEM_RETENTION_MS)).toBe(true)
+  })
+
+  it('restart their retention with each addition and on a new leader, and stay expired after a replay', () => {
+    const first = load()
+    const timers = ['a', 'b'].flatMap((item) => first.decide(store(item)).timers)
+    const second = load(first.log)
+    timers.push(...second.adapter.resume(fakeServiceContext()).timers)
+    expect(timers).toMatchObject(Array(3).fill({ key: timers[0]?.key, delayMs: ITEM_RETENTION_MS }))
+    expect(has(second, 'a')).toBe(true)
+    second.decide((timers[2] as { command: AdapterCommand<Command> }).command)
+    for (const leader of [second, load(second.log)])
+      expect([has(leader, 'a'), leader.adapter.memory.responses.usedBytes]).toEqual([false, 0])
+  })
 })

@@ -2,13 +2,13 @@ import { textBytes } from '../../../base/byte-account.ts'
 import { getOrCreate, sumBy } from '../../../base/collections.ts'
 import { KEY_RETENTION_MS } from '../../../base/key-retention.ts'
 import { type MemoryAccount, type MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
-import type { DecisionContext } from '../../state-machine.ts'
+import type { DecisionContext, TimerChange } from '../../state-machine.ts'
 import { StateMap } from '../../state-map.ts'
 import type { InternalEvent } from '../adapter/adapter-event.ts'
 import type { ItemReplies } from '../service-machine.ts'
 import { SESSIONS_LEVEL } from './legacy-sessions.ts'
 import { RetiredSlots } from './retired-slots.ts'
-import type { SessionEvent, SessionId, SessionReply, SessionType } from './session.ts'
+import type { ExpireItems, SessionEvent, SessionId, SessionReply, SessionType } from './session.ts'
 
 interface StoredReply {
   readonly part: string
@@ -26,7 +26,7 @@ interface StoredSession extends SessionId {
 
 /** The number of replies that a session of the type `items` keeps. */
 export const ITEMS_MAX = 1_000
-/** The minimum time for which the reply to an item is kept. A new leader restarts it. */
+/** How long a session of items is kept after its last addition. A new leader restarts this time. */
 export const ITEM_RETENTION_MS = 600_000
 /** Each start of a broker adds a session. The one that has been idle longest is dropped. */
 const BROKERS_MAX = 256
@@ -68,7 +68,6 @@ export class SessionTable {
     items: new Map(),
   }
   readonly #retired: RetiredSlots
-  #resumedMs = Number.NEGATIVE_INFINITY
   #lastExpiryMs = Number.NEGATIVE_INFINITY
   /** The rest of the scan for expired replies, if one is in progress. */
   #expiryScan: Iterator<[StoredSession, StoredReply], void> | null = null
@@ -92,8 +91,8 @@ export class SessionTable {
   }
 
   /** See `ServiceContext.itemReplyOf`. */
-  itemReplyOf(user: string | null, sender: string, item: string, nowMs: number): string | undefined {
-    return this.find(itemsId(user, sender), item, nowMs)?.reply as string | undefined
+  itemReplyOf(user: string | null, sender: string, item: string): string | undefined {
+    return this.#get(itemsId(user, sender))?.replies.get(item)?.reply as string | undefined
   }
 
   /** Returns why a request without a stored reply must not run, or null if it is new. */
@@ -140,6 +139,11 @@ export class SessionTable {
       : null
   }
 
+  /** Returns the event that removes a session of items. Without it, a replay would restart their retention. */
+  expiryEvent({ user, sender }: ExpireItems, context: DecisionContext): SessionEvent {
+    return this.eventFor(itemsId(user, sender), [], context.wallMs, context.featureLevel)
+  }
+
   #memoryOf({ type, user }: SessionId): MemoryAccount {
     const account = this.#memory.of(user)
     return type === 'key' || type === 'items' ? account.resource(RESOURCES[type]) : account
@@ -165,6 +169,7 @@ export class SessionTable {
   apply(event: Extract<InternalEvent, { kind: 'session' | 'retired-slots' }>): void {
     if (event.kind === 'retired-slots') this.#retired.apply(event)
     else if (event.replies.length > 0) this.#store(event)
+    else if (this.#get(event) !== undefined) this.#remove(this.#get(event)!)
   }
 
   #store(event: SessionEvent): void {
@@ -246,10 +251,10 @@ export class SessionTable {
           if (this.#get(session) === session) yield [session, stored]
   }
 
-  /** Call this after the replay. */
-  resume(nowMs: number): void {
-    this.#resumedMs = nowMs
+  /** Call this after the replay. Returns the timers that end the retention of items. */
+  resume(nowMs: number): TimerChange<ExpireItems>[] {
     this.removeExpired(nowMs)
+    return Array.from(this.#sessionsOf('items'), expiryTimerOf)
   }
 
   /**
@@ -261,7 +266,7 @@ export class SessionTable {
       if (Math.abs(nowMs - this.#lastExpiryMs) < EXPIRY_INTERVAL_MS) return
       this.#lastExpiryMs = nowMs
       this.#retired.removeExpired((atMs) => this.#isExpired('slot', atMs))
-      this.#expiryScan = this.#replies(['items', 'slot', 'key'])
+      this.#expiryScan = this.#replies(['slot', 'key'])
     }
     for (let count = 0; count < EXPIRY_CHECKS_MAX; count++) {
       const next = this.#expiryScan.next()
@@ -278,8 +283,18 @@ export class SessionTable {
 
   /** A timestamp far in the future also counts as expired, because it came from a wrong clock. */
   #isExpired(type: SessionType, atMs: number, nowMs = this.#lastExpiryMs): boolean {
-    if (type === 'items') return Math.abs(nowMs - Math.max(atMs, this.#resumedMs)) >= ITEM_RETENTION_MS
-    return type !== 'broker' && Math.abs(nowMs - atMs) >= KEY_RETENTION_MS
+    return (type === 'key' || type === 'slot') && Math.abs(nowMs - atMs) >= KEY_RETENTION_MS
+  }
+}
+
+/** Returns the timer that restarts the retention of a session of items. A step of the wall clock does not affect it. */
+export function expiryTimerOf({ user, sender }: SessionId): TimerChange<ExpireItems> {
+  const command = { kind: 'expire-items', user, sender } as const
+  return {
+    key: `items ${user.length} ${user} ${sender}`,
+    delayMs: ITEM_RETENTION_MS,
+    queue: 'items',
+    command,
   }
 }
 

@@ -18,7 +18,10 @@ export type SessionType = (typeof SESSION_TYPES)[number]
  */
 export type SessionReply = readonly [part: string, requestHash: string, reply: unknown]
 
-/** Stores replies for retries, and removes those of the sender's earlier request. Only `items` has several. */
+/**
+ * Stores replies for retries, and removes those of the sender's earlier request. Only `items` has several replies, or
+ * none, which removes the session.
+ */
 export interface SessionEvent {
   readonly kind: 'session'
   readonly type: SessionType
@@ -32,6 +35,13 @@ export interface SessionEvent {
   /** True if the record has a format from legacy-sessions.ts. */
   readonly isLegacy: boolean
   readonly replies: readonly SessionReply[]
+}
+
+/** The command of the timer that removes an idle session of the type `items`. */
+export interface ExpireItems {
+  readonly kind: 'expire-items'
+  readonly user: string
+  readonly sender: string
 }
 
 /** Identifies a request of a session. Each user has its own senders of each type. */

@@ -24,7 +24,12 @@ export const REPORT_RECEIPTS: Pick<
     const added = replies.map(([part, , reply]) =>
       reply === DROPPED ? part.replace('complete', DROPPED) : part,
     )
-    return codec.encode({ kind: 'receipts', queue: sender, user: user || null, added })
+    return codec.encode({
+      kind: 'receipts',
+      queue: sender,
+      user: user || null,
+      added: added.length > 0 ? added : null,
+    })
   },
   decodeSession(event) {
     if (event?.kind !== 'receipts') return null
