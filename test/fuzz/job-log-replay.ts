@@ -70,6 +70,8 @@ class RandomLeader {
   readonly #random: Random
   /** Every job so far, again for each of its leases. Many of the tokens are stale. */
   readonly #known = [{ queue: 'a', id: 'unknown', token: 0 }]
+  /** The timers that end the waits of takes. A waiting worker exists only on the leader. */
+  readonly #waitTimeouts: Command[] = []
   #wallMs = 0
 
   constructor(random: Random) {
@@ -94,6 +96,9 @@ class RandomLeader {
     for (; step !== undefined; step = step.next?.()) {
       for (const event of step.events) machine.apply(event)
       this.log.push(...step.events)
+      for (const timer of step.timers ?? [])
+        if (timer.delayMs !== null && timer.command.kind === 'wait-timeout')
+          this.#waitTimeouts.push(timer.command)
       for (const { reply } of step.replies ?? []) {
         if (reply.kind === 'enqueued') this.#known.push(...reply.ids.map((id) => ({ queue, id, token: 0 })))
         if (reply.kind === 'polled') this.#known.push(...reply.jobs.map((job) => ({ queue, ...job })))
@@ -101,8 +106,9 @@ class RandomLeader {
     }
   }
 
-  /** Sweeps the queues until no background work is left. */
+  /** Ends all waits, and sweeps the queues until no background work is left. */
   settle(): void {
+    for (const command of this.#waitTimeouts.splice(0)) this.#run('', command)
     for (let length = -1; length < this.log.length; ) {
       length = this.log.length
       for (const queue of QUEUES) this.#run(queue, { kind: 'sweep', queue })
