@@ -222,7 +222,8 @@ def test_a_group_or_chord_is_stored_with_one_request_for_each_queue(shop, enqueu
     total = chord([echo.s(9), echo.s(10) | echo.s(), echo.s(11)])(echo.s())
     assert enqueues[2:] == [3]
     shop.worker()
-    assert (members.get(60), total.get(60)) == ([*range(9)], [9, 10, 11])
+    eventually(lambda: members.ready() and total.ready())
+    assert ([each.result for each in members.results], total.result) == ([*range(9)], [9, 10, 11])
     broker = shop.app.connection().transport.broker
     eventually(lambda: len(broker.read("celery.events", "earliest")[0]) >= 12)
 
