@@ -83,6 +83,8 @@ export class FaultProxy {
 
   async #handle(targetUrl: string, incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
     const { method, url: path, headers } = incoming
+    // Like many proxies, it supports no WebSocket, so a client must fall back to HTTP.
+    if (path === '/v1/socket') return void outgoing.writeHead(400).end()
     const body = await buffer(incoming)
     const text = `${method} ${path} ${body}`
     const { authorization, 'idempotency-key': idempotencyKey } = headers

@@ -1,5 +1,4 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -30,6 +29,7 @@ import {
 } from './node-client.ts'
 import { GRACE_MS } from './services/job-attempt.ts'
 import { BATCH_ITEMS_MAX } from './transport/batcher.ts'
+import { Endpoint, type WireRequest } from './transport/endpoint.ts'
 import { NODE_RUNTIME } from './transport/node-runtime.ts'
 import { LONG_POLL_MS_MAX } from './transport/transport.ts'
 
@@ -42,14 +42,18 @@ beforeAll(async () => {
 })
 afterAll(() => broker.stop())
 
+const { send } = Endpoint.prototype
+
 /** Creates a client, and records the requests that it sends. */
 function connect(runtime = NODE_RUNTIME) {
   const millrace = new Millrace(broker.httpUrl, runtime)
-  const requests: { path: string; headers: string[] }[] = []
-  const record = (message: unknown) => requests.push((message as { request: never }).request)
-  subscribe('undici:request:create', record)
+  const requests: WireRequest[] = []
+  const sends = vi.spyOn(Endpoint.prototype, 'send').mockImplementation(function (this: Endpoint, ...args) {
+    requests.push(args[0])
+    return send.apply(this, args)
+  })
   onTestFinished(async () => {
-    unsubscribe('undici:request:create', record)
+    sends.mockRestore()
     await millrace.close()
   })
   return { ...millrace, close: () => millrace.close(), requests, name: uniqueName('sdk') }
@@ -136,7 +140,9 @@ describe('the transport', () => {
     // Increments in one namespace would share a request.
     const increments = range(200).map((_, index) => counters.increment(`${name}-${index}`, 'views'))
     expect(await Promise.all(increments)).toEqual(Array(200).fill(1))
-    expect(new Set(requests.map(({ headers }) => /slot:(.*):/.exec(headers.join())![1])).size).toBe(64)
+    expect(
+      new Set(requests.map(({ headers }) => /slot:(.*):/.exec(headers['idempotency-key']!)![1])).size,
+    ).toBe(64)
   })
 
   it('fails waiting calls within the same retry timeout in an outage', async () => {

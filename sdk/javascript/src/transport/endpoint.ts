@@ -64,7 +64,7 @@ export class Endpoint {
   readonly #clientOptions: Client.Options
   readonly #idle: Client[] = []
   #socket: CallSocket | null = null
-  /** The successful calls over HTTP that must still precede the next WebSocket. */
+  /** The served calls over HTTP that must still precede the next WebSocket. */
   #callsUntilSocket: number
   #nextSocketMs = Number.NEGATIVE_INFINITY
   #socketRetryMs = SOCKET_RETRY_MS_MIN
@@ -102,7 +102,8 @@ export class Endpoint {
     // After a 401, the call has not run, and the broker verifies the credential again over HTTP.
     if (called && !('status' in called && called.status === 401)) return called
     const outcome = await this.#sendOverHttp(request, timeoutMs, authorization)
-    if (request.isCall && 'status' in outcome && outcome.status < 300) this.#openSocketIfDue(authorization)
+    if (request.isCall && 'status' in outcome && outcome.status < 500 && outcome.status !== 401)
+      this.#openSocketIfDue(authorization)
     return outcome
   }
 
