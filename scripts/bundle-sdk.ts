@@ -16,11 +16,14 @@ function loadBuiltin(id) {
 }
 `
 
-/** Makes undici import the globals of Node.js that Jest's jsdom environment removes or replaces. */
+/**
+ * Makes undici and ws import the globals of Node.js that Jest's jsdom environment removes or replaces. Also drops
+ * their comments, which are a tenth of the bundle.
+ */
 const IMPORT_GLOBALS: Plugin = {
   name: 'import-globals',
   setup(build) {
-    build.onLoad({ filter: /node_modules\/undici\/.*\.js$/ }, async ({ path }) => {
+    build.onLoad({ filter: /node_modules\/(undici|ws)\/.*\.js$/ }, async ({ path }) => {
       const source = await readFile(path, 'utf8')
       const imports = Object.entries({
         'node:timers': /\b(set|clear)(Timeout|Immediate)\(/g,
@@ -30,7 +33,8 @@ const IMPORT_GLOBALS: Plugin = {
           (call) => `\nvar { ${call.slice(0, -1)} } = require('${module}')`,
         ),
       )
-      return { contents: source.replace("'use strict'", (directive) => `${directive}${imports.join('')};`) }
+      const extended = source.replace("'use strict'", (directive) => `${directive}${imports.join('')};`)
+      return { contents: (await transform(extended, { minifyWhitespace: true })).code }
     })
   },
 }
