@@ -29,9 +29,10 @@ import {
 } from './node-client.ts'
 import { GRACE_MS } from './services/job-attempt.ts'
 import { BATCH_ITEMS_MAX } from './transport/batcher.ts'
-import { Endpoint, type WireRequest } from './transport/endpoint.ts'
+import { Endpoint } from './transport/endpoint.ts'
 import { NODE_RUNTIME } from './transport/node-runtime.ts'
 import { LONG_POLL_MS_MAX } from './transport/transport.ts'
+import type { WireRequest } from './transport/wire.ts'
 
 // The scenarios in test/sdk cover the behaviour that all SDKs share.
 

@@ -154,9 +154,14 @@ test('a heavy user who keeps its queue sparse gets less than twice the time of a
   const loop = new ManualEventLoop()
   const bulk = loop.flood(0.125)
   const queue = new FairQueue(loop.scheduler, () => 0)
+  let queuedCount = 0
+  const run = () => {
+    queuedCount--
+    loop.advance(0.125)
+  }
   const iterationsMs = loop.iterate(2_000, () => {
-    if (queue.hasBacklog) return
-    for (let count = 0; count < 40; count++) queue.submit(REQUEST_UNITS, () => loop.advance(0.125))
+    if (queuedCount > 0) return
+    for (; queuedCount < 40; queuedCount++) queue.submit(REQUEST_UNITS, run)
   })
   expect(bulk.usedMs).toBeGreaterThan(iterationsMs.reduce((sum, ms) => sum + ms) / 3)
 })

@@ -115,11 +115,6 @@ export class FairQueue {
     return this.#isRunning
   }
 
-  /** Whether a job that is submitted now would wait for other jobs. */
-  get hasBacklog(): boolean {
-    return this.#head !== null
-  }
-
   /** Queues `run` for a time slice, in FIFO order. `units` is its estimated cost. `run` must not throw. */
   submit(units: number, run: () => void): void {
     const job = { units, run, next: null }

@@ -8,7 +8,7 @@ import { REQUEST_UNITS, UNIT_BYTES } from '../admission/fair-queue.ts'
 import type { HttpRequestStats } from '../admission/http-request-stats.ts'
 import type { Exchange } from './exchange.ts'
 
-/** What a connection needs from its listener. */
+/** The listener of a connection. */
 export interface ConnectionOwner {
   readonly stats: HttpRequestStats
   /** The open connections. A connection adds and removes itself. */

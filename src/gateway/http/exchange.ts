@@ -1,10 +1,9 @@
 import type { Readable } from 'node:stream'
+import type { ByteBudget } from '../../base/byte-budget.ts'
 import type { HttpResponse, HttpRoute } from '../../endpoint/http-route.ts'
 import type { Principal } from '../../model/security/access-control.ts'
-import { MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
-import { CLIENT_CLOSED_STATUS } from '../admission/http-request-stats.ts'
-import type { ClientConnection } from './client-connection.ts'
-import type { LargeReservation } from './large-bodies.ts'
+import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
+import { CLIENT_CLOSED_STATUS, type HttpRequestStats } from '../admission/http-request-stats.ts'
 
 /** The estimated heap size of the objects of a request and its response. */
 export const REQUEST_OVERHEAD_BYTES = 2_048
@@ -22,12 +21,32 @@ export interface RequestHead {
   readonly headers: Readonly<Record<string, string | undefined>>
 }
 
+/** The memory of one exchange in the budgets of its user and of its listener. */
+export interface LargeReservation {
+  readonly budgets: readonly ByteBudget[]
+  bytes: number
+  isGranted?: Promise<boolean>
+}
+
+/** The parts of a `ClientConnection` that its exchanges use. */
+interface ExchangeConnection {
+  readonly slot: ClientSlot
+  readonly principal: Principal
+  readonly localPort: number | undefined
+  readonly owner: { readonly stats: HttpRequestStats }
+  readonly exchanges: Set<Exchange>
+  readonly destroyed: boolean
+  onExchangeClosed(exchange: Exchange): void
+  abort(): void
+  destroy(): void
+}
+
 /**
  * A request and its response, over HTTP or a WebSocket. Its memory is charged to its user until the response has
  * been sent or the client has left.
  */
 export abstract class Exchange implements RequestHead {
-  readonly connection: ClientConnection
+  readonly connection: ExchangeConnection
   readonly method: string
   readonly url: string
   readonly headers: RequestHead['headers']
@@ -55,11 +74,17 @@ export abstract class Exchange implements RequestHead {
   isStreaming = false
   isClosed = false
   readonly #receivedMs: number
+  #isHeld = false
   #closeListeners: (() => void)[] | null = null
   #signal: AbortSignal | null = null
 
   /** @param bytes the memory of the request without its body */
-  constructor(connection: ClientConnection, head: RequestHead, declaredBytes: number | null, bytes: number) {
+  constructor(
+    connection: ExchangeConnection,
+    head: RequestHead,
+    declaredBytes: number | null,
+    bytes: number,
+  ) {
     this.connection = connection
     this.method = head.method
     this.url = head.url
@@ -122,6 +147,23 @@ export abstract class Exchange implements RequestHead {
     return fits
   }
 
+  /**
+   * Keeps the memory charged until the returned function is called, even if the client cancels the request or
+   * leaves. A client could otherwise pile up work. Holds must not overlap.
+   */
+  hold(): () => void {
+    const { slot } = this.connection
+    const { chargedBytes } = this
+    if (this.isClosed) slot.add(chargedBytes)
+    slot.pin(chargedBytes)
+    this.#isHeld = true
+    return () => {
+      this.#isHeld = false
+      slot.unpin(chargedBytes)
+      if (this.isClosed) slot.add(-this.chargedBytes)
+    }
+  }
+
   /** Calls `listener` when the exchange closes, or now if it has. */
   onClose(listener: () => void): void {
     this.#closeListeners ??= []
@@ -144,7 +186,7 @@ export abstract class Exchange implements RequestHead {
     const { connection } = this
     const { stats } = connection.owner
     this.isClosed = true
-    connection.slot.add(-this.chargedBytes)
+    if (!this.#isHeld) connection.slot.add(-this.chargedBytes)
     const durations = stats.count(this.route, this.status ?? CLIENT_CLOSED_STATUS)
     if (this.isTimed) durations.record(stats.clock.monotonicMs() - this.#receivedMs)
     connection.onExchangeClosed(this)

@@ -56,7 +56,8 @@ async function authenticateSession(
   const user = (await security.verifySession?.(headers['cookie'] ?? '')) ?? null
   if (user === null) return allowsSignedOut ? null : unauthorizedResponse(SESSION_REQUIRED, headers)
   // `OriginGuard` has already rejected every foreign origin.
-  if (headers['origin'] === undefined && method !== 'GET' && method !== 'HEAD')
+  const isRead = (method === 'GET' || method === 'HEAD') && headers['upgrade']?.toLowerCase() !== 'websocket'
+  if (headers['origin'] === undefined && !isRead)
     return gatewayProblemResponse('cross-origin', 'a change with a session cookie requires the Origin header')
   exchange.principal = user
   return null

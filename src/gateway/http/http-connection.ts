@@ -160,19 +160,21 @@ export class HttpExchange extends Exchange {
   }
 
   stream(response: HttpResponse, body: Readable, onError: (error: unknown) => HttpResponse): void {
+    const { slot } = this.connection
+    // Until the first chunk, an error can still become a response.
+    body.on('error', (error) =>
+      slot.run(() => (this.status === null ? this.send(onError(error)) : slot.destroy())),
+    )
     this.onClose(() => body.destroy())
     if (this.method === 'HEAD' && !this.isClosed) {
       this.#writeHead(response, null).end()
       return
     }
-    // Until the first chunk, an error can still become a response.
-    body.on('error', (error) =>
-      this.status === null ? this.send(onError(error)) : this.connection.destroy(),
-    )
-    const start = (): void => {
-      if (this.status === null && !this.isClosed) this.#writeHead(response, null)
-      this.isStreaming = !body.readableEnded
-    }
+    const start = (): void =>
+      slot.run(() => {
+        if (this.status === null && !this.isClosed) this.#writeHead(response, null)
+        this.isStreaming = !body.readableEnded
+      })
     body.once('data', start).once('end', start).pipe(this.#response)
     body.once('close', () => {
       if (!body.readableEnded && body.errored === null && !this.isClosed) this.connection.destroy()

@@ -7,7 +7,7 @@ import { certificatePrincipal } from '../../base/tls-termination-types.ts'
 import type { HttpResponse } from '../../endpoint/http-route.ts'
 import { ANONYMOUS } from '../../model/security/access-control.ts'
 import { DEFAULT_ADMISSION_LIMITS, LISTEN_BACKLOG } from '../admission/admission-control.ts'
-import type { ClientSlot } from '../admission/client-slot.ts'
+import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
 import { Endpoint, type SocketListenerOptions } from '../admission/endpoint.ts'
 import { HttpRequestStats } from '../admission/http-request-stats.ts'
 import { type ClientConnection, type ConnectionOwner, KEEP_ALIVE_MS } from './client-connection.ts'
@@ -16,7 +16,7 @@ import { authenticate } from './http-authentication.ts'
 import { HttpConnection, HttpExchange } from './http-connection.ts'
 import type { HttpRoutes } from './http-routes.ts'
 import { OriginGuard } from './origin-guard.ts'
-import { gatewayProblemResponse, limitReachedResponse } from './problem.ts'
+import { gatewayProblemResponse, limitReachedResponse, MEMORY_LIMIT_RESPONSE } from './problem.ts'
 import { loadCompiler } from './request-validation.ts'
 import { RevocationMonitor } from './revocation-monitor.ts'
 import { type RouteMatch, RouteTable } from './route-table.ts'
@@ -271,7 +271,11 @@ export class HttpListener implements ConnectionOwner {
     if (exchange.principal.isRevoked !== undefined) this.#revocationMonitor.scheduleCheck()
     exchange.route = match?.route ?? null
     if (rejection !== null) exchange.send(rejection)
-    else if (match !== null) void serveRoute(exchange, match, this.#options)
+    // Unread responses may have filled the user's share since this request arrived.
+    else if (!exchange.isAdmitted || !connection.slot.fits(1)) {
+      connection.slot.recordRejection(MEMORY_LIMIT_NAME)
+      exchange.send(MEMORY_LIMIT_RESPONSE)
+    } else if (match !== null) void serveRoute(exchange, match, this.#options)
     else {
       this.#whenSettled(exchange, this.#serveUnknownPath(exchange), (failure) =>
         this.#serve(exchange, this.#routes.find(exchange), failure),

@@ -1,15 +1,8 @@
 import type { ByteBudget } from '../../base/byte-budget.ts'
 import { ProblemError } from '../../endpoint/http-problem.ts'
 import { MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
-import type { Exchange } from './exchange.ts'
+import type { Exchange, LargeReservation } from './exchange.ts'
 import { MEMORY_LIMIT_RESPONSE } from './problem.ts'
-
-/** The memory of one exchange in the budgets of its user and of its listener. */
-export interface LargeReservation {
-  readonly budgets: readonly ByteBudget[]
-  bytes: number
-  isGranted?: Promise<boolean>
-}
 
 /** The size of a request body without its large values. A larger body needs `requireLargeMemory`. */
 export const SMALL_BODY_BYTES_MAX = 1024 * 1024

@@ -94,7 +94,7 @@ async function receiveBody(exchange: Exchange, limit: BodyLimit): Promise<void> 
 }
 
 /** Ends a request because its user is at the memory limit. */
-export function rejectForMemory({ connection }: Exchange): never {
+function rejectForMemory({ connection }: Exchange): never {
   connection.slot.recordRejection(MEMORY_LIMIT_NAME)
   throw new ProblemError(MEMORY_LIMIT_RESPONSE)
 }
@@ -107,12 +107,12 @@ async function runInSlices(exchange: Exchange, steps: Steps<ParsedBody>): Promis
   }
 }
 
-/** Waits for a time slice for `bytes` of a request. Its memory stays charged even if its client leaves. */
-function nextSlice({ connection: { slot }, chargedBytes }: Exchange, bytes: number): Promise<void> {
-  slot.pin(chargedBytes)
+/** Waits for a time slice for `bytes` of a request. */
+function nextSlice(exchange: Exchange, bytes: number): Promise<void> {
+  const release = exchange.hold()
   return new Promise((resolve) =>
-    slot.submit(1 + bytes / UNIT_BYTES, () => {
-      slot.unpin(chargedBytes)
+    exchange.connection.slot.submit(1 + bytes / UNIT_BYTES, () => {
+      release()
       resolve()
     }),
   )

@@ -19,13 +19,13 @@ import {
   limitReachedResponse,
   MEMORY_LIMIT_RESPONSE,
 } from './problem.ts'
-import { type BodyLimit, type ParsedBody, readBody, rejectForMemory } from './request-body.ts'
+import { type BodyLimit, type ParsedBody, readBody } from './request-body.ts'
 import { validateInput, validatorsOf } from './request-validation.ts'
 import { authorizeRoute, reauthorizeAfterWait, withStreamAuthorization } from './route-authorization.ts'
 import type { RouteMatch } from './route-table.ts'
 
 /** The settings of the listener that serves a route. */
-export interface ServeOptions extends BodyLimit {
+interface ServeOptions extends BodyLimit {
   readonly environment: Environment
   readonly security: ListenerAuth
   /** Whether to reject changes from browsers. */
@@ -53,8 +53,6 @@ export async function serveRoute(
   const { errorBoundary } = slot.endpoint
   let end: (() => void) | null = null
   try {
-    // Unread responses may have filled the user's share since this request arrived.
-    if (!exchange.isAdmitted || !slot.fits(1)) rejectForMemory(exchange)
     const compiling = validatorsOf(route, options.environment)
     const validators = compiling instanceof Promise ? await compiling : compiling
     const reading = route.method === 'GET' ? NO_BODY : readBody(exchange, options)
@@ -87,10 +85,7 @@ export async function serveRoute(
   end?.()
 }
 
-/**
- * Counts a request toward its user's limits until the returned function is called, even if the client leaves.
- * Otherwise a client could pile up work by reconnecting.
- */
+/** Counts a request toward its user's limits until the returned function is called, even if the client leaves. */
 function countUntilEnd(exchange: Exchange, body: unknown): () => void {
   const { longPolls, requires } = exchange.route!
   const { slot } = exchange.connection
@@ -111,11 +106,10 @@ function countUntilEnd(exchange: Exchange, body: unknown): () => void {
     exchange.isTimed = false
     exchange.charge(-Math.min(exchange.chargedBytes, WAITING_SLOT_BYTES))
   }
-  const { chargedBytes } = exchange
-  slot.pin(chargedBytes)
+  const release = exchange.hold()
   return () => {
     waiting?.add(-1)
-    slot.unpin(chargedBytes)
+    release()
     if (account !== slot.account) slot.endpoint.removeAccountIfUnused(account)
   }
 }

@@ -5,7 +5,7 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { openCallSocket } from '../../../test/support/clients/call-socket.ts'
 import { NO_LISTENER_AUTH } from '../../../test/support/fakes/fake-access-control.ts'
 import { LISTENER_OPTIONS } from '../../../test/support/fixtures/http-listener-options.ts'
-import { deferred, until } from '../../../test/support/runtime/wait.ts'
+import { deferred, settled, until } from '../../../test/support/runtime/wait.ts'
 import { systemEnvironment } from '../../base/environment.ts'
 import { type HttpRoute, jsonResponse } from '../../endpoint/http-route.ts'
 import { AdmissionControl } from '../admission/admission-control.ts'
@@ -150,6 +150,7 @@ describe('a call', () => {
     '[1,"POST","/wait",{},-1]\n',
     '[1,"POST","/wait",{"a":1},0]\n',
     '[1,"POST","/wait",null,0]\n',
+    '[1,"POST","/wait",{"Fence-Token":"1"},0]\n',
     '["1","POST","/wait",{},0]\n',
     '[1,"constructor","/wait",{},0]\n',
     '[1,"POST","wait",{},0]\n',
@@ -225,6 +226,43 @@ describe('the limits of a user', () => {
     await Promise.all(calls)
   })
 
+  it('count a cancelled call until its route ends', async () => {
+    const finish = deferred<void>()
+    const slow = { ...POST, path: '/slow', handle: () => finish.promise.then(() => jsonResponse(200, {})) }
+    const { url, endpoint } = await open({}, slow)
+    const client = await openCallSocket(url)
+    await client.call('POST', '/slow?compile-the-validators')
+    client.webSocket.send('[0,"POST","/slow",{},0]\n[0]\n'.repeat(1_000))
+    expect((await client.call('POST', '/slow')).status).toBe(503)
+    finish.resolve()
+    await expect.poll(() => endpoint.memory.usedBytes).toBe(0)
+  })
+
+  it('start no further calls of a message while responses are unread, and keep cancelled ones charged', async () => {
+    const response = { status: 200, contentType: 'text/plain', body: Buffer.alloc(30e6) }
+    const { url, listener } = await open({}, { ...POST, path: '/big', handle: () => response })
+    const client = await openCallSocket(url)
+    await client.call('POST', '/big?compile-the-validators')
+    client.webSocket.pause()
+    client.webSocket.send(`[0,"POST","/big",{},0]\n${'[-1]\n'.repeat(5_000)}[0]\n`)
+    const later = client.call('POST', '/nowhere')
+    const [connection] = listener.connections
+    await until(() => connection!.writableLength > 1e6)
+    await settled()
+    expect([...connection!.exchanges].map(({ url }) => url)).toEqual(['/big'])
+    client.webSocket.resume()
+    expect((await later).status).toBe(404)
+  })
+
+  it('answer only the latest of many pings', async () => {
+    const { webSocket } = await openCallSocket((await open()).url)
+    const pongs: string[] = []
+    webSocket.on('pong', (data) => pongs.push(String(data)))
+    for (let count = 1; count <= 1_000; count++) webSocket.ping(String(count))
+    await until(() => pongs.at(-1) === '1000')
+    expect(pongs.length).toBeLessThan(100)
+  })
+
   it('count a message that is incomplete', async () => {
     const { url, endpoint } = await open()
     const clients = [await openCallSocket(url), await openCallSocket(url)]
@@ -269,6 +307,13 @@ describe('the handshake', () => {
     expect((await (await openCallSocket(url)).call('POST', '/echo/a')).status).toBe(201)
   })
 
+  it('needs an Origin with a session cookie, as a change does', async () => {
+    const verifySession = async () => ({ name: 'ann', scope: null })
+    const authenticator = { verifyToken: async () => null, verifyPassword: async () => null }
+    const { url } = await open({ security: { ...NO_LISTENER_AUTH, authenticator, verifySession } })
+    await expect(openCallSocket(url, { 'millrace-console': '1' })).rejects.toThrow('403')
+  })
+
   it('is not offered by the webhook portal', async () => {
     const { url } = await openWithLogin({ isPortal: true })
     await expect(openCallSocket(url, { authorization: 'Bearer ann' })).rejects.toThrow('404')
@@ -306,7 +351,8 @@ describe('the handshake', () => {
 
 it('a shutdown waits for open calls, and closes idle connections', async () => {
   const { url, waiting, listener } = await open()
-  const [idle, busy] = [await openCallSocket(url), await openCallSocket(url)]
+  const idle = await openCallSocket(url)
+  const busy = await openCallSocket(url)
   const poll = busy.call('POST', '/wait')
   await until(() => waiting.size === 1)
   const closing = listener.close(60_000)

@@ -10,16 +10,19 @@ import type { HttpExchange } from './http-connection.ts'
 import { gatewayProblemResponse } from './problem.ts'
 
 const MESSAGE_BYTES_MAX = 1024 * 1024
+/** At the user's memory limit, a larger message closes the connection. The calls of others are rejected one by one. */
+const SMALL_MESSAGE_BYTES = 128 * 1024
 /** The limit of an entry's first line, like that of an HTTP request's headers. */
 const LINE_BYTES_MAX = 16 * 1024
 /** The pieces in which an incomplete message may arrive. Each takes about 200 bytes, however small. */
 const MESSAGE_PIECES_MAX = 2_048
 const PIECE_OVERHEAD_BYTES = 200
-/** No input is read and no call starts while this much output waits for the client. */
+/** No further call starts while this much output waits for the client. */
 const UNSENT_BYTES_MAX = 64 * 1024
 /** The headers that identify the caller. A call has those of the handshake. */
 const CONNECTION_HEADERS = ['authorization', 'cookie', 'host', 'origin']
-/** The close code of RFC 6455 for a message that violates the protocol. */
+/** The close codes of RFC 6455. */
+const GOING_AWAY = 1001
 const POLICY_VIOLATION = 1008
 const NEWLINE = 0x0a
 const BINARY = { binary: true }
@@ -27,6 +30,9 @@ const BINARY = { binary: true }
 const handshakes = new WebSocketServer({
   noServer: true,
   clientTracking: false,
+  autoPong: false,
+  // Closing a socket with unread input would reset it, and the client could lose its last responses.
+  closeTimeout: 500,
   maxPayload: MESSAGE_BYTES_MAX,
   maxFragments: MESSAGE_PIECES_MAX,
   maxBufferedChunks: MESSAGE_PIECES_MAX,
@@ -62,6 +68,8 @@ export class SocketConnection extends ClientConnection {
   /** The memory of the message that is arriving. */
   #partialBytes = 0
   #isStarting = false
+  /** The latest ping, until its pong has been sent. */
+  #ping: Buffer | null = null
   /** The responses of this event loop iteration. */
   #output = ''
   #answered: SocketExchange[] = []
@@ -77,6 +85,8 @@ export class SocketConnection extends ClientConnection {
     handshakes.handleUpgrade(request, this, Buffer.alloc(0), (webSocket) => {
       this.#webSocket = webSocket
       webSocket.on('message', (message: Buffer) => this.#onMessage(message))
+      // A pong is too small for the limit on unsent bytes, so only the latest ping waits for one (RFC 6455, 5.5.3).
+      webSocket.on('ping', (data) => this.#onPing(data))
       // The library has already begun to close the connection.
       webSocket.on('error', () => {})
     })
@@ -86,11 +96,22 @@ export class SocketConnection extends ClientConnection {
   #chargePartial(bytes: number): void {
     this.#partialBytes += bytes
     this.slot.add(bytes)
-    // Calls in small messages are rejected one by one instead.
-    if (this.#partialBytes > LINE_BYTES_MAX && !this.slot.fits(1)) this.abort(MEMORY_LIMIT_NAME)
+    if (this.#partialBytes > SMALL_MESSAGE_BYTES && !this.slot.fits(1)) this.abort(MEMORY_LIMIT_NAME)
+  }
+
+  #onPing(data: Buffer): void {
+    const isAnswering = this.#ping !== null
+    this.#ping = data
+    if (isAnswering) return
+    this.#webSocket!.pong(data, false, () => {
+      const latest = this.#ping!
+      this.#ping = null
+      if (latest !== data) this.#onPing(latest)
+    })
   }
 
   #onMessage(message: Buffer): void {
+    if (this.#webSocket!.readyState !== this.#webSocket!.OPEN) return
     // The last piece may also have the start of the next message, which thus takes at most one piece uncharged.
     this.slot.add(message.length - this.#partialBytes)
     this.#partialBytes = 0
@@ -98,12 +119,15 @@ export class SocketConnection extends ClientConnection {
   }
 
   protected wantedBytes(): number {
-    const unsentBytes = this.writableLength + this.#output.length
-    return this.#messages.length > 0 || unsentBytes > UNSENT_BYTES_MAX ? 0 : PIECE_BYTES
+    return this.#messages.length > 0 ? 0 : PIECE_BYTES
+  }
+
+  get #canStart(): boolean {
+    return this.#messages.length > 0 && this.writableLength + this.#output.length <= UNSENT_BYTES_MAX
   }
 
   protected onParsed(hasSlice: boolean): void {
-    if (this.#isStarting || this.#messages.length === 0) return
+    if (this.#isStarting || !this.#canStart) return
     this.#isStarting = true
     if (hasSlice) this.#startCalls()
     else this.slot.submit(REQUEST_UNITS, this.#startCalls)
@@ -112,8 +136,7 @@ export class SocketConnection extends ClientConnection {
   /** Starts calls for as long as the user's time slice lasts. Each costs as much as an HTTP request. */
   readonly #startCalls = (): void => {
     const { queue } = this.slot.account
-    // A rejected call has a response too, which is not charged.
-    for (let count = 0; this.#messages.length > 0 && this.writableLength <= UNSENT_BYTES_MAX; count++) {
+    for (let count = 0; this.#canStart; count++) {
       const message = this.#messages[0]!
       if (count > 0 && !queue.tryAcquire()) {
         this.slot.submit(REQUEST_UNITS, this.#startCalls)
@@ -137,7 +160,9 @@ export class SocketConnection extends ClientConnection {
     const entry: unknown = isShort ? tryOrNull(() => JSON.parse(message.toString('utf8', start, end))) : null
     this.#position = end + 1
     if (Array.isArray(entry) && entry.length === 1) {
-      this.#calls.get(entry[0])?.close()
+      // A response keeps its memory until it has been sent.
+      const cancelled = this.#calls.get(entry[0])
+      if (cancelled?.status === null) cancelled.close()
       return true
     }
     if (!isCall(entry, message.length - this.#position) || this.#calls.has(entry[0])) {
@@ -185,6 +210,7 @@ export class SocketConnection extends ClientConnection {
     const onSent = (): void =>
       this.slot.run(() => {
         for (const exchange of answered) exchange.close()
+        this.onParsed(false)
       })
     if (lastBody !== undefined) this.#webSocket!.send(output, { ...BINARY, fin: false })
     this.#webSocket!.send(lastBody ?? output, BINARY, onSent)
@@ -201,7 +227,7 @@ export class SocketConnection extends ClientConnection {
   }
 
   override closeIfIdle(): void {
-    if (this.#messages.length === 0) super.closeIfIdle()
+    if (this.#messages.length + this.exchanges.size === 0) this.#webSocket?.close(GOING_AWAY)
   }
 }
 
@@ -223,7 +249,7 @@ class SocketExchange extends Exchange {
   send(response: HttpResponse): void {
     if (this.isClosed) return
     this.status = response.status
-    this.connection.respond(this, response)
+    this.connection.respond(this, this.method === 'HEAD' ? { ...response, body: '' } : response)
   }
 
   endConnection(): void {
@@ -242,6 +268,8 @@ function isCall(entry: unknown, availableBytes: number): entry is Call {
   if (!Number.isSafeInteger(id) || typeof method !== 'string' || !/^[A-Z]{1,20}$/.test(method)) return false
   if (typeof url !== 'string' || !/^\/[!-~]*$/.test(url)) return false
   if (typeof headers !== 'object' || headers === null || Array.isArray(headers)) return false
-  for (const name in headers) if (name === '__proto__' || typeof headers[name] !== 'string') return false
+  // A route would ignore `Fence-Token`, and run without the fence.
+  for (const name in headers)
+    if (!/^[a-z][a-z0-9-]*$/.test(name) || typeof headers[name] !== 'string') return false
   return Number.isInteger(bodyBytes) && bodyBytes >= 0 && bodyBytes <= availableBytes
 }

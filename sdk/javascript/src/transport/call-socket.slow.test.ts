@@ -25,7 +25,7 @@ async function connectViaRelay(options: Partial<MillraceOptions> = {}) {
     httpCount: 0,
     messageCount: 0,
     refusesSockets: false,
-    /** What the relay does with the next response on a WebSocket. */
+    /** The fault for responses on a WebSocket. */
     fault: null as 'disconnect' | 'drop' | null,
     webSockets: new Set<Socket>(),
   }
@@ -96,7 +96,7 @@ it('sends a large payload over HTTP, and receives it over the WebSocket', async 
   await millrace.queues.set(name, {})
   await untilOnSocket()
   const { httpCount } = relay
-  const payloads = ['€'.repeat(250_000), 'é'.repeat(2_000_000)]
+  const payloads = ['€'.repeat(24_000), 'é'.repeat(2_000_000)]
   const received: unknown[] = []
   for (const payload of payloads) await millrace.jobs.enqueue(name, payload)
   millrace.jobs.worker(name, (job) => void received.push(job.payload))

@@ -1,17 +1,19 @@
 import type { Socket } from 'node:net'
 import type { WebSocket } from 'ws'
 import { onAbort } from '../time.ts'
-import type { Outcome, WireRequest, WireResponse } from './endpoint.ts'
 import type { ClientRuntime } from './node-runtime.ts'
+import type { Outcome, WireRequest, WireResponse } from './wire.ts'
 
 const HANDSHAKE_TIMEOUT_MS = 5_000
 /** Below the broker's 75 s, and the 60 s of most proxies. */
 const IDLE_TIMEOUT_MS = 55_000
-/** A larger body would delay the other calls. A UTF-16 code unit takes up to three bytes. */
-const BODY_CHARACTERS_MAX = 256 * 1024
-const LINE_CHARACTERS_MAX = 4 * 1024
-/** With the largest call after it, a message stays below the broker's limit of 1 MiB. */
-const MESSAGE_CHARACTERS_MAX = 32 * 1024
+/**
+ * These limits keep a message below 128 KiB, at three bytes for each UTF-16 code unit. A broker at its memory limit
+ * then rejects single calls, and does not close the connection.
+ */
+const BODY_CHARACTERS_MAX = 24 * 1024
+const LINE_CHARACTERS_MAX = 2 * 1024
+const MESSAGE_CHARACTERS_MAX = 12 * 1024
 const NEWLINE = 0x0a
 
 /**

@@ -1,6 +1,7 @@
 import type { RoutingMap } from '../generated/paths.ts'
 import type { ClientTime } from '../time.ts'
-import type { Endpoint, WireResponse } from './endpoint.ts'
+import type { Endpoint } from './endpoint.ts'
+import type { WireResponse } from './wire.ts'
 
 /** Selects the partition that serves a request. */
 export interface Route {

@@ -2,9 +2,9 @@
 import { types } from 'node:util'
 import { InvalidRequestError } from '../errors.ts'
 import { REQUESTS, SCHEMAS, USER_DATA_FIELDS } from '../generated/schemas.ts'
-import type { WireRequest } from './endpoint.ts'
 import { camelCase, type Key, keyText, rejectEmptyFilters, rejectUnknownOptions } from './options.ts'
 import type { Schema } from './schema.ts'
+import type { WireRequest } from './wire.ts'
 
 const KEY_FIELDS = ['key', 'group', 'tenant', 'deduplicationId'] as const
 

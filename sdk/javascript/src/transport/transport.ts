@@ -14,7 +14,7 @@ import {
   toJson,
   withinSize,
 } from './encoding.ts'
-import { Endpoint, type WireRequest, type WireResponse } from './endpoint.ts'
+import { Endpoint } from './endpoint.ts'
 import { allowManyListeners, type ClientRuntime, uniqueId } from './node-runtime.ts'
 import {
   type MillraceOptions,
@@ -25,6 +25,7 @@ import {
 } from './options.ts'
 import { type Leader, type Route, Router } from './router.ts'
 import { fromWire, type Input, toWire } from './spelling.ts'
+import type { WireRequest, WireResponse } from './wire.ts'
 
 type Json<Body> = { content: { 'application/json': Body } }
 type ResponseOf<Operation> = Operation extends { responses: { 200: Json<infer Body> } }

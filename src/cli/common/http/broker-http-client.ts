@@ -3,13 +3,10 @@ import { InvalidArgumentError } from 'commander'
 import { createClient, type HttpClient } from '../../../../sdk/javascript/src/client.ts'
 import { MillraceError, UnavailableError } from '../../../../sdk/javascript/src/errors.ts'
 import { parseObject } from '../../../../sdk/javascript/src/transport/encoding.ts'
-import {
-  AttemptTimeout,
-  type WireRequest,
-  type WireResponse,
-} from '../../../../sdk/javascript/src/transport/endpoint.ts'
+import { AttemptTimeout } from '../../../../sdk/javascript/src/transport/endpoint.ts'
 import type { MillraceOptions } from '../../../../sdk/javascript/src/transport/options.ts'
 import { type ExchangeOptions, Transport } from '../../../../sdk/javascript/src/transport/transport.ts'
+import type { WireRequest, WireResponse } from '../../../../sdk/javascript/src/transport/wire.ts'
 import { withExactJson } from '../../../base/exact-json.ts'
 import { sleep } from '../../../base/timing.ts'
 import { SecurityError } from '../../../kafka-client/client-error.ts'
