@@ -59,7 +59,9 @@ it('installs three packages in under 2 MB, without install scripts, native code 
   expect(paths.reduce((bytes, path) => bytes + statSync(join(modules, path)).size, 0)).toBeLessThan(2_000_000)
   // esbuild names each bundled module in a comment.
   const sources = read('node_modules/millrace-client/dist/node-client.cjs').match(/(?<=^\/\/ )\w+\/[\w-]+/gm)
-  expect(new Set(sources)).toEqual(new Set(['dist/sdk', 'node_modules/openapi-fetch', 'node_modules/undici']))
+  expect(new Set(sources)).toEqual(
+    new Set(['dist/sdk', 'node_modules/openapi-fetch', 'node_modules/undici', 'node_modules/ws']),
+  )
 })
 
 it('has the same classes for import and require, and lets the process exit', async () => {

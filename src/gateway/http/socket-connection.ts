@@ -81,7 +81,6 @@ export class SocketConnection extends ClientConnection {
     super(connection.socket, connection.slot, principal, connection.owner)
     this.#identity = Object.fromEntries(CONNECTION_HEADERS.map((name) => [name, headers[name]]))
     this.on('data', ({ length }: Buffer) => this.#chargePartial(length + PIECE_OVERHEAD_BYTES))
-    this.on('drain', () => this.onParsed(false))
     handshakes.handleUpgrade(request, this, Buffer.alloc(0), (webSocket) => {
       this.#webSocket = webSocket
       webSocket.on('message', (message: Buffer) => this.#onMessage(message))
