@@ -84,7 +84,11 @@ async function receiveBody(exchange: Exchange, limit: BodyLimit): Promise<void> 
       if (exchange.largeReservation === null)
         await requireLargeMemory(exchange, declaredBytes ?? valueLimit().bytes)
     } else if (bytes > chargedBytes) {
-      if (!connection.slot.fits(bytes - chargedBytes)) rejectForMemory(exchange)
+      if (!connection.slot.fits(bytes - chargedBytes)) {
+        // A body of unknown size might never end.
+        if (declaredBytes === null) exchange.endConnection()
+        rejectForMemory(exchange)
+      }
       exchange.charge(bytes - chargedBytes)
       chargedBytes = bytes
     }

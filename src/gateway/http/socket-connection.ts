@@ -191,10 +191,11 @@ export class SocketConnection extends ClientConnection {
     for (const name in headers) fields[name.toLowerCase()] = headers[name]!
     const content = body as string | Buffer
     const line = `[${exchange.id},${status},${JSON.stringify(fields)},${Buffer.byteLength(content)}]\n`
-    if (this.#answered.push(exchange) === 1) this.slot.endpoint.admission.environment.defer(this.#flushLater)
+    this.#answered.push(exchange)
     this.#output += typeof content === 'string' ? line + content : line
     if (typeof content !== 'string') this.#flush(content)
     else if (this.#output.length > UNSENT_BYTES_MAX) this.#flush()
+    else if (this.#answered.length === 1) this.slot.endpoint.admission.environment.defer(this.#flushLater)
   }
 
   readonly #flushLater = (): void => this.slot.run(() => this.#flush())

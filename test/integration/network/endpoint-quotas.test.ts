@@ -140,15 +140,23 @@ test('a chunked body is served, and counts as request memory while it arrives', 
   expect(String(await once(upload('d\r\n{"value":"x"}\r\n0\r\n\r\n'), 'data'))).toMatch(/^HTTP\/1.1 200 /)
   const unfinished = [1, 2, 3].map(() => upload(`fffff\r\n${' '.repeat(900_000)}`).resume())
   await Promise.race(unfinished.map((socket) => new Promise((resolve) => socket.once('close', resolve))))
+  for (const socket of unfinished) socket.destroy()
+  await expect.poll(usedBytes, { timeout: 15_000 }).toBeLessThan(50_000)
 })
 
-test('a body in tiny chunks counts with the memory of their buffers', async () => {
+const usedBytes = async () =>
+  Number(/^millrace_endpoint_request_memory_bytes\{listener="http"\} (\d+)/m.exec(await metrics())![1])
+
+test('a body in tiny chunks takes only the memory of its bytes', async () => {
   const head = `POST ${RECORDS} HTTP/1.1\r\nhost: localhost\r\nauthorization: ${basic('bob')}\r\n`
-  const socket = open(broker.broker.http!.port).resume()
+  const socket = open(broker.broker.http!.port)
   socket.write(`${head}content-type: application/json\r\ntransfer-encoding: chunked\r\n\r\n`)
-  // These 50 KB take 10 MB of heap.
+  // With a buffer for each chunk, these 50 KB would take 10 MB of heap.
   socket.write('1\r\n \r\n'.repeat(50_000))
-  await expect.poll(() => socket.closed, { timeout: 15_000 }).toBe(true)
+  await expect.poll(usedBytes, { timeout: 15_000 }).toBeGreaterThan(50_000)
+  expect(await usedBytes()).toBeLessThan(500_000)
+  socket.write('0\r\n\r\n')
+  expect(String(await once(socket, 'data'))).toContain('not valid JSON')
 })
 
 test('the page of a stream counts as request memory until the client has read it', async () => {
@@ -156,8 +164,6 @@ test('the page of a stream counts as request memory until the client has read it
   await broker.createTopic(client, 'large')
   // As JSON, the record exceeds the kernel's socket buffers.
   await produce(client, 'large', batchOf(['x'.repeat(8_000_000)], { compression: 'gzip' }))
-  const usedBytes = async () =>
-    Number(/^millrace_endpoint_request_memory_bytes\{listener="http"\} (\d+)/m.exec(await metrics())![1])
   const socket = open(broker.broker.http!.port).pause()
   socket.write(
     `GET /v1/topics/large/records/watch?cursor=earliest HTTP/1.1\r\nhost: localhost\r\nauthorization: ${basic('ann')}\r\n\r\n`,

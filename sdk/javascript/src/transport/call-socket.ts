@@ -113,9 +113,9 @@ export class CallSocket {
   }
 
   #write(entry: string): void {
-    if (this.#output === '') this.#runtime.defer(this.#flush)
     this.#output += entry
     if (this.#output.length > MESSAGE_CHARACTERS_MAX) this.#flush()
+    else if (this.#output.length === entry.length) this.#runtime.defer(this.#flush)
   }
 
   readonly #flush = (): void => {
