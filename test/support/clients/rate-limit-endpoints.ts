@@ -49,7 +49,6 @@ export async function callCommand(command: RespCommand, ...args: (string | numbe
       integer: (index) => Number(args[index]),
       latin1: (index) => String(args[index]),
       size: 0,
-      defer: queueMicrotask,
     },
     null as never,
   )

@@ -46,8 +46,8 @@ const JOB_ROW_EDITS = [
 const LOCK_EVENT_EDITS = [
   edit(
     'src/extensions/locks/state/lock-machine.js',
-    'const grant = { ...request, token };',
-    `const grant = { ...request, token, ...(context.featureLevel >= ${NEXT_LEVEL} && { addedField: ${ADDED_VALUE} }) };`,
+    'const grant = { token, ...request };',
+    `const grant = { token, ...request, ...(context.featureLevel >= ${NEXT_LEVEL} && { addedField: ${ADDED_VALUE} }) };`,
   ),
   edit(
     'src/extensions/locks/http/lock-routes.js',
