@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { settled } from '../../../test/support/runtime/wait.ts'
-import { ManualEnvironment } from '../../base/environment.ts'
+import { type Environment, ManualEnvironment } from '../../base/environment.ts'
 import { Lane, RequestQueue } from './request-queue.ts'
 
 /** Starts the first commit of `queued` operations. A group takes up to 100. */
@@ -91,13 +91,13 @@ describe('shared commands', () => {
     const queue = new RequestQueue(environment, { countMax: 100, sizeMax: 100, isSerial })
     const sent: string[] = []
     const pending: (() => void)[] = []
-    const share = (user: string, count: number) => {
+    const share = (user: string, count: number, loop?: Pick<Environment, 'defer'>) => {
       const send = (requests: readonly number[]) => {
         sent.push(`${user} ${requests.length}`)
         return new Promise<readonly number[]>((resolve) => pending.push(() => resolve(requests)))
       }
       return Promise.all(
-        Array.from({ length: count }, (_, index) => queue.share({ name: user, user, send }, index, 1)),
+        Array.from({ length: count }, (_, index) => queue.share({ name: user, user, loop, send }, index, 1)),
       )
     }
     const finish = async () => {
@@ -127,6 +127,20 @@ describe('shared commands', () => {
     expect(sent).toEqual(['ann 100', 'ann 30'])
     await finish()
     expect(await replies).toEqual(Array.from({ length: 130 }, (_, index) => index))
+  })
+
+  it("sends a lane on its own loop, and never with another user's full batch, unless the queue is serial", () => {
+    const { environment, sent, share } = createQueue(false)
+    const endOfSlice: (() => void)[] = []
+    environment.inOneIteration(() => {
+      void share('ann', 1)
+      void share('bob', 2, { defer: (callback) => void endOfSlice.push(callback) })
+      void share('hog', 100)
+      expect(sent).toEqual(['hog 100'])
+      for (const callback of endOfSlice) callback()
+      expect(sent).toEqual(['hog 100', 'bob 2'])
+    })
+    expect(sent).toEqual(['hog 100', 'bob 2', 'ann 1'])
   })
 
   it('rejects the requests of a command that throws, and continues', async () => {

@@ -7,8 +7,8 @@ export interface Batching {
   /** A batch ends with the request that reaches this size. The service chooses the unit. */
   readonly sizeMax: number
   /**
-   * If true, one batch is in flight, and the requests that arrive meanwhile share the next commit. Otherwise, all
-   * queued requests are sent in the event loop iteration of their arrival.
+   * If true, one batch is in flight, and the requests that arrive meanwhile share the next commit. Otherwise, the
+   * service must use `share`, and each lane is sent separately, in the event loop iteration of its requests.
    */
   readonly isSerial: boolean
 }
@@ -59,7 +59,7 @@ export interface SharedCommand<Request, Reply> {
   /** Requests with the same name share the command. It must differ between users. */
   readonly name: string
   readonly user: string
-  /** Decides when the queue is checked. Default: at the end of the event loop iteration. */
+  /** Decides when the command is sent, unless the queue is serial. Default: at the end of the event loop iteration. */
   readonly loop?: Pick<Environment, 'defer'> | undefined
   /** Submits the command, and resolves to one reply per request. */
   send(requests: readonly Request[]): Promise<readonly Reply[]>
@@ -189,10 +189,16 @@ export class RequestQueue {
     const { lane, origin } = this.#shared.get(command.name) ?? this.#openShared(command)
     return new Promise((respond) => {
       this.#push(lane, { origin, request, size, respond })
-      // A full batch runs within the time slice of its user.
-      if (!this.#batching.isSerial && lane.queued.length >= this.#batching.countMax) this.#flush()
-      else this.#schedule(command.loop)
+      const { loop = this.#environment } = command
+      if (this.#batching.isSerial) this.#schedule()
+      else if (lane.queued.length >= this.#batching.countMax) this.#flush(lane)
+      else if (lane.queued.length === 1) loop.defer(() => this.#flush(lane))
     })
+  }
+
+  /** Sends only one lane, because the work is charged to the user whose time slice is running. */
+  #flush(lane: Lane): void {
+    while (lane.queued.length > 0) this.#send(this.#select([lane]), () => {})
   }
 
   #openShared(command: SharedCommand<unknown, unknown>) {
@@ -223,10 +229,10 @@ export class RequestQueue {
   }
 
   /** Checks the queue at the end of the event loop iteration. */
-  #schedule(loop: Pick<Environment, 'defer'> = this.#environment): void {
+  #schedule(): void {
     if (this.#isCheckScheduled || this.#isInFlight) return
     this.#isCheckScheduled = true
-    loop.defer(this.#check)
+    this.#environment.defer(this.#check)
   }
 
   readonly #check = (): void => {
@@ -236,7 +242,7 @@ export class RequestQueue {
     this.#idleIterations = count === this.#lastCount ? this.#idleIterations + 1 : 0
     this.#lastCount = count
     const isIdle = this.#idleIterations >= IDLE_ITERATIONS_MAX
-    if (count >= this.#expectedCount || (isIdle && this.#lingerTimer === null)) this.#flush()
+    if (count >= this.#expectedCount || (isIdle && this.#lingerTimer === null)) this.#startBatch()
     else if (!isIdle) this.#schedule()
   }
 
@@ -244,11 +250,6 @@ export class RequestQueue {
     let count = 0
     for (const lane of this.#lanes) if (this.#isReady(lane)) count += lane.queued.length
     return count
-  }
-
-  #flush(): void {
-    if (this.#batching.isSerial) this.#startBatch()
-    else while (this.#readyCount() > 0) this.#send(this.#select(), () => {})
   }
 
   #startBatch(): void {
@@ -260,7 +261,7 @@ export class RequestQueue {
     if (queuedCount === 0) return
     this.#isInFlight = true
     const startedMs = environment.monotonicMs()
-    const turns = this.#select()
+    const turns = this.#select(this.#interleaveUsers(this.#readyLanes()))
     // A batch of reads can complete without yielding, and a series of such batches would block the event loop.
     let hasYielded = false
     // A single request leaves no backlog, so it does not pay for an iteration to find out.
@@ -303,9 +304,8 @@ export class RequestQueue {
   }
 
   /** Takes the requests of the next batch from their lanes. */
-  #select(): LaneTurn[] {
-    const { countMax, sizeMax, isSerial } = this.#batching
-    const lanes = isSerial ? this.#interleaveUsers(this.#readyLanes()) : this.#readyLanes()
+  #select(lanes: readonly Lane[]): LaneTurn[] {
+    const { countMax, sizeMax } = this.#batching
     const share = Math.max(TURN_REQUESTS_MIN, countMax / lanes.length)
     const turns: LaneTurn[] = []
     let size = 0
