@@ -123,10 +123,7 @@ export class ServicePort<Command, Reply, Query = never> {
     const sent: Mutable<ClientCommand<Command>> = { kind: 'command', command, principal: principal.name }
     if (idempotency !== undefined) sent.idempotency = { ...idempotency, key: `${idempotency.key}\n${key}` }
     if (fence === undefined && idempotency === undefined) return this.#send(key, sent)
-    const reply =
-      fence === undefined
-        ? this.#send(key, sent)
-        : this.#resolveFence(fence).then((resolved) => this.#send(key, { ...sent, fence: resolved }))
+    const reply = fence === undefined ? this.#send(key, sent) : this.#sendAfterWait(key, sent, fence)
     return reply.then((result) => {
       if (isIdempotencyRejection(result)) throw new ProblemError(idempotencyProblem(result))
       if (fence !== undefined && isFenceRejection(result)) throw new ProblemError(fenceProblem(result))
@@ -200,9 +197,15 @@ export class ServicePort<Command, Reply, Query = never> {
   /**
    * Creates the topic, and waits until the partition's state machine is serving. An isolated broker does not wait:
    * its metadata still names it as the leader of partitions that other brokers have taken over.
+   * A command's `fence` is resolved last, because its lock may get a new holder during the wait.
    */
-  async #sendAfterWait(key: Route, request: ClientRequest<Command, Query>): Promise<Reply | Rejected> {
-    const partitions = this.#partitions!
+  async #sendAfterWait(
+    key: Route,
+    request: ClientRequest<Command, Query>,
+    fence?: Fence,
+  ): Promise<Reply | Rejected> {
+    const partitions = this.#partitions
+    if (partitions === null) return { rejected: 'loading' }
     const environment = this.environment!
     if (partitions.partitionCount === 0 && !(await partitions.ensureTopic(FIRST_LEADER_TIMEOUT_MS)))
       return { rejected: 'loading' }
@@ -212,7 +215,8 @@ export class ServicePort<Command, Reply, Query = never> {
         if (partitions.isClosed || this.isIsolated || environment.monotonicMs() >= deadlineMs) break
         await sleep(environment, LEADER_POLL_MS)
       }
-    return this.#send(key, request, true)
+    const resolved = fence && { fence: await this.#resolveFence(fence) }
+    return this.#send(key, { ...request, ...resolved }, true)
   }
 
   /**
