@@ -54,6 +54,7 @@ it('fails a request to a paused leader once another broker has taken over', asyn
   }
   void poll(0)
   void poll(1)
+  expect(await tickAfter(1_000)).toEqual([])
   leaders[0] = 3
   // After a handover, the response may still be on its way.
   expect(await tickAfter(100)).toEqual([])

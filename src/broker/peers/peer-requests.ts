@@ -24,8 +24,6 @@ const FORWARDED_MAX = 100_000
 /** Unsent bytes above which forwarded requests and their responses wait, so that Raft messages still fit. */
 const FORWARDING_BYTES_MAX = 256 * 1024
 const FORWARDING_SLICE_MS = 5
-/** A leader that hands over its partition still sends its last responses, so a new request is not abandoned. */
-const ABANDON_AGE_MS_MIN = 500
 const CLIENT_LENGTH_MAX = 300
 /** New requests fail as overloaded once the connection has this many unsent bytes. */
 const REQUEST_BACKLOG_BYTES_MAX = 1024 * 1024
@@ -123,6 +121,8 @@ interface PendingRequest {
   readonly timeoutMs: number
   readonly sentMs: number
   readonly isAbandoned: (() => boolean) | undefined
+  /** The result of `isAbandoned` in the previous tick. */
+  wasAbandoned?: boolean
   readonly resolve: (response: unknown) => void
   readonly reject: (error: PeerRequestError) => void
 }
@@ -179,7 +179,8 @@ export class PeerRequests implements RequesterConnection {
   /**
    * Sends a request and resolves with the response. Rejects with a PeerRequestError. Requests with the same
    * `client` are handled in order, and time out up to a second late.
-   * @param isAbandoned Called once per second. If it returns true, the request fails as 'lost'.
+   * @param isAbandoned Called once per second. If it returns true twice in a row, the request fails as 'lost'. The
+   * second in between lets the last responses of a leader that hands over its partition arrive.
    */
   request(
     name: string,
@@ -219,10 +220,11 @@ export class PeerRequests implements RequesterConnection {
   /** Fails the forwarded requests that have timed out, and the abandoned ones. Call once per second. */
   tick(): void {
     const nowMs = this.#environment.monotonicMs()
-    for (const [id, { name, timer, sentMs, timeoutMs, isAbandoned }] of this.#pending) {
-      const ageMs = nowMs - sentMs
-      if (timer === null && ageMs >= timeoutMs) this.#timeOut(id)
-      else if (ageMs >= ABANDON_AGE_MS_MIN && isAbandoned?.())
+    for (const [id, request] of this.#pending) {
+      const { name, timer, sentMs, timeoutMs, isAbandoned, wasAbandoned } = request
+      request.wasAbandoned = isAbandoned?.() === true
+      if (timer === null && nowMs - sentMs >= timeoutMs) this.#timeOut(id)
+      else if (wasAbandoned && request.wasAbandoned)
         this.#fail(id, 'lost', `the inter-broker ${name} request was abandoned before its response arrived`)
     }
   }
