@@ -225,6 +225,22 @@ describe('fairness', () => {
     expect(await other.send('INCR n')).toBe(':1')
   })
 
+  it('does not run requests whose credential is revoked while a new leader loads the scripts', async () => {
+    const { cluster, other } = setUp()
+    let isRevoked = false
+    const client = cluster.connect({ name: 'app', scope: null, isRevoked: () => isRevoked })
+    await cluster.until(other.send('SCRIPT LOAD', 'return 7'))
+    cluster.failOver()
+    const revoke = (load: KeyspaceCommand) => {
+      isRevoked = true
+      return cluster.deliver(load)
+    }
+    // The first batch only learns of the new leader.
+    cluster.faults.push((batch) => cluster.deliver(batch), revoke)
+    expect(await cluster.until(client.send('INCR n'))).toMatch(/^-NOAUTH/)
+    expect(await cluster.until(other.send('INCR n'))).toBe(':1')
+  })
+
   it('limits the queued requests of closed connections', async () => {
     const { client } = setUp()
     client.connection.setPaused(true)

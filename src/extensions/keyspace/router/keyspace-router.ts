@@ -107,8 +107,11 @@ export class KeyspaceRouter implements BatchSender<Request, ByteString, Identity
   }
 
   async send(turns: readonly Turn<Request, Identity>[]): Promise<BatchOutcome<ByteString>> {
-    const failure = this.#scriptLoads.length > 0 ? await this.#loadScripts() : null
-    if (failure !== null) return { replies: [], outage: notRunError(failure.reason) }
+    if (this.#scriptLoads.length > 0) {
+      const failure = await this.#loadScripts()
+      // The queue selects the turns again, because a credential may have been revoked meanwhile.
+      return failure === null ? { replies: [] } : { replies: [], outage: notRunError(failure.reason) }
+    }
     const pipelines = turns.map(pipelineOf)
     const result = (this.#mayBeUnused && (await this.#readUnused(pipelines))) || (await this.#send(pipelines))
     if (result.kind === 'batch') return result
