@@ -24,6 +24,10 @@ import { withReplyMemory } from './reply-memory.ts'
 const UNREADABLE_DELAY_MS = 30_000
 /** How often one request takes other jobs after it got only unreadable ones. */
 const RETAKES_MAX = 100
+/** How long at most a broker remembers that a queue's leader has withheld jobs. */
+const WITHHELD_PERIOD_MS = 10_000
+
+const withheldQueues = new WeakMap<QueuePort, { readonly names: Set<string>; readonly endMs: number }>()
 
 /** The port through which the routes reach the job queues in their partitions. */
 export type QueuePort = RoutePort<JobCommand, JobReply, JobQuery>
@@ -104,12 +108,18 @@ export async function submitTake(
   let reply: ReplyOf<'polled'> | undefined
   aborted?.addEventListener('abort', withdraw)
   try {
-    // An older leader would return any amount to a long poll, so that starts only if no job is available.
-    const mustTryFirst = take.waitMs > 0 && port.featureLevel < WITHHELD_JOBS_LEVEL
+    // An older leader would return any amount to a long poll, and withheld jobs cost a second commit. In these cases,
+    // the wait starts only if no job is available. A worker that has disconnected never waits.
+    const mustTryFirst =
+      aborted !== null &&
+      (aborted.aborted || port.featureLevel < WITHHELD_JOBS_LEVEL || withheldQueuesOf(port).has(queue))
     reply = await submitToQueue(port, mustTryFirst ? withoutWait(poll) : poll, 'polled', request)
     if (mustTryFirst && reply.jobs.length === 0 && !reply.isAvailable && !aborted?.aborted)
       reply = await submitToQueue(port, poll, 'polled', request)
-    if (reply.isWithheld) reply = await submitToQueue(port, withoutWait(poll), 'polled', request)
+    if (reply.isWithheld) {
+      withheldQueuesOf(port).add(queue)
+      reply = await submitToQueue(port, withoutWait(poll), 'polled', request)
+    }
     if (reply.jobs.some(({ payload }) => payload.large || payload.isUnreadable))
       reply = { ...reply, jobs: await readableJobs(port, poll, reply.jobs, request) }
     const denial = recheckAccess(request, { operation: 'read', type: 'queue', name: queue })
@@ -123,6 +133,14 @@ export async function submitTake(
   } finally {
     aborted?.removeEventListener('abort', withdraw)
   }
+}
+
+/** Returns the names of the queues whose leaders have withheld jobs in the current period. */
+function withheldQueuesOf(port: QueuePort): Set<string> {
+  const nowMs = port.environment!.monotonicMs()
+  if (nowMs >= (withheldQueues.get(port)?.endMs ?? nowMs))
+    withheldQueues.set(port, { names: new Set(), endMs: nowMs + WITHHELD_PERIOD_MS })
+  return withheldQueues.get(port)!.names
 }
 
 function withoutWait(poll: Take): Take {
