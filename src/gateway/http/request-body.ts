@@ -84,11 +84,7 @@ async function receiveBody(exchange: Exchange, limit: BodyLimit): Promise<void> 
       if (exchange.largeReservation === null)
         await requireLargeMemory(exchange, declaredBytes ?? valueLimit().bytes)
     } else if (bytes > chargedBytes) {
-      if (!connection.slot.fits(bytes - chargedBytes)) {
-        // A body of unknown size might never end.
-        if (declaredBytes === null) exchange.endConnection()
-        rejectForMemory(exchange)
-      }
+      if (!connection.slot.fits(bytes - chargedBytes)) rejectForMemory(exchange)
       exchange.charge(bytes - chargedBytes)
       chargedBytes = bytes
     }
@@ -98,8 +94,10 @@ async function receiveBody(exchange: Exchange, limit: BodyLimit): Promise<void> 
 }
 
 /** Ends a request because its user is at the memory limit. */
-function rejectForMemory({ connection }: Exchange): never {
-  connection.slot.recordRejection(MEMORY_LIMIT_NAME)
+function rejectForMemory(exchange: Exchange): never {
+  // A body of unknown size might never end.
+  if (exchange.declaredBytes === null) exchange.endConnection()
+  exchange.connection.slot.recordRejection(MEMORY_LIMIT_NAME)
   throw new ProblemError(MEMORY_LIMIT_RESPONSE)
 }
 

@@ -136,6 +136,7 @@ describe('producer epoch exhaustion', () => {
     const { rig: fixture, producer } = await atLastEpoch()
     await fixture.add(producer, PARTITIONS_A)
     const second = fixture.init()
+    await until(() => fixture.effects.length > 0)
     expect(await fixture.complete()).toMatchObject({ producerEpoch: 32_767 })
     expect(await second).toMatchObject({ error: 'NONE', producerId: 1001, producerEpoch: 0 })
   })
