@@ -138,9 +138,9 @@ export class HttpExchange extends Exchange {
 
   override receive(bytes: number): Promise<void> {
     this.#allowedBytes = bytes
-    this.connection.schedule()
     return new Promise((resolve) => {
       this.#wake = resolve
+      this.connection.schedule()
     })
   }
 

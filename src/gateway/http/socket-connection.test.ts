@@ -188,26 +188,15 @@ describe('the limits of a user', () => {
   })
 
   it('stop the input of a client that reads no responses', async () => {
-    let servedCount = 0
-    const response = jsonResponse(200, 'x'.repeat(100_000))
-    const handle = () => {
-      servedCount++
-      return response
-    }
-    const { url, listener } = await open(
-      {},
-      { method: 'GET', requires: 'authentication', path: '/big', handle },
-    )
+    const { url, listener } = await open()
     const client = await openCallSocket(url)
-    client.webSocket.pause()
-    const calls = Array.from({ length: 5_000 }, () => client.call('GET', '/big'))
-    await until(
-      () =>
-        [...listener.connections][0]!.socket.isPaused() &&
-        [...listener.connections][0]!.writableLength > 100_000,
-    )
-    expect(servedCount).toBeLessThan(calls.length)
-    client.webSocket.resume()
+    const connection = [...listener.connections][0]!
+    connection.socket.cork()
+    const calls = Array.from({ length: 3_000 }, () => client.call('GET', '/nowhere'))
+    await until(() => connection.socket.isPaused() && connection.writableLength > 64_000)
+    await settled()
+    expect(connection.exchanges.size).toBeLessThan(1_000)
+    connection.socket.uncork()
     await Promise.all(calls)
   })
 
