@@ -150,6 +150,27 @@ test("a backlog yields to its own user's new connections, and not to another use
   expect(fleet.usedMs).toBeLessThan(75)
 })
 
+test('a short backlog does not become a bulk queue while other work makes iterations long', () => {
+  const loop = new ManualEventLoop()
+  for (let count = 0; count < 4; count++) loop.flood(0.125)
+  const queue = new FairQueue(loop.scheduler, () => 0)
+  let queuedCount = 0
+  let backlogIterations = 0
+  let longestBacklog = 0
+  const run = () => {
+    queuedCount--
+    loop.advance(2)
+  }
+  loop.iterate(300, () => {
+    // Commits and scripts run outside the time slices.
+    loop.advance(10)
+    backlogIterations = queuedCount > 0 ? backlogIterations + 1 : 0
+    longestBacklog = Math.max(longestBacklog, backlogIterations)
+    if (queuedCount === 0) for (; queuedCount < 5; queuedCount++) queue.submit(REQUEST_UNITS, run)
+  })
+  expect(longestBacklog).toBeLessThan(10)
+})
+
 test('a heavy user who keeps its queue sparse gets less than twice the time of a bulk queue', () => {
   const loop = new ManualEventLoop()
   const bulk = loop.flood(0.125)

@@ -243,6 +243,8 @@ export class FairQueue {
     }
     const yieldedMs = Math.min(ITERATION_BUDGET_MS, outsideMs * YIELD_SHARE + sparseMs)
     if (hasNewConnection) return yieldedMs
+    // A short backlog earns the time that it has waited. Long iterations would otherwise turn it into a bulk queue.
+    if (!isBulk && this.#backlogSinceMs !== nowMs) return Math.max(ITERATION_BUDGET_MS, outsideMs)
     const isYielding = isBulk && nowMs - scheduler.lastSparseSliceMs < BULK_AFTER_MS
     return isYielding ? Math.max(ITERATION_BUDGET_MS * YIELD_SHARE, yieldedMs) : ITERATION_BUDGET_MS
   }
