@@ -1,6 +1,6 @@
 import type { Environment } from '../../base/environment.ts'
 
-/** Two queues leave half of the thread pool to the write-ahead log, the journal and reads. */
+/** With the queue of a checkpoint, this leaves threads of the pool to the write-ahead log, the journal and reads. */
 const RUNNING_MAX = 4
 /** A task that takes longer gives up its turn, so that a hung file does not stop the others. */
 const HUNG_MS = 1000
@@ -13,11 +13,13 @@ export class SyncQueue {
   readonly #environment: Environment
   readonly #onHung: () => void
   readonly #waiters = new Set<() => void>()
+  readonly #runningMax: number
   #runningCount = 0
   #hungCount = 0
 
   /** @param onHung called when a task has run for `HUNG_MS` */
-  constructor(environment: Environment, onHung: () => void = () => {}) {
+  constructor(environment: Environment, onHung: () => void = () => {}, runningMax = RUNNING_MAX) {
+    this.#runningMax = runningMax
     this.#environment = environment
     this.#onHung = onHung
   }
@@ -29,7 +31,7 @@ export class SyncQueue {
 
   /** Runs `task` in its turn, and returns its result. */
   async run<T>(task: () => Promise<T>): Promise<T> {
-    if (this.#runningCount < RUNNING_MAX) this.#runningCount++
+    if (this.#runningCount < this.#runningMax) this.#runningCount++
     else await new Promise<void>((resolve) => this.#waiters.add(resolve))
     let isHung = false
     const timer = this.#environment.setTimer(HUNG_MS, () => {
