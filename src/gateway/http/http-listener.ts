@@ -4,7 +4,7 @@ import { boundPort } from '../../base/node-network.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
 import { registerServer } from '../../base/socket-hand-off.ts'
 import { certificatePrincipal } from '../../base/tls-termination-types.ts'
-import type { HttpResponse } from '../../endpoint/http-route.ts'
+import type { HttpResponse, HttpRoute } from '../../endpoint/http-route.ts'
 import { ANONYMOUS } from '../../model/security/access-control.ts'
 import { DEFAULT_ADMISSION_LIMITS, LISTEN_BACKLOG } from '../admission/admission-control.ts'
 import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
@@ -51,8 +51,14 @@ export interface HttpListenerOptions extends SocketListenerOptions {
 }
 
 const TIMEOUT_CHECK_MS_MAX = 1000
-/** The path at which a client opens a `SocketConnection`. */
-const SOCKET_PATH = '/v1/socket'
+/** The handshake of a `SocketConnection`. The handler gets only the requests that are not one. */
+const SOCKET_ROUTE: HttpRoute = {
+  method: 'GET',
+  path: '/v1/socket',
+  requires: 'authentication',
+  isUnlisted: true,
+  handle: () => gatewayProblemResponse('bad-request', '/v1/socket only accepts the handshake of a WebSocket'),
+}
 
 /**
  * The HTTP server of a broker. It admits connections, checks the origin and the credentials of each request, and
@@ -75,6 +81,7 @@ export class HttpListener implements ConnectionOwner {
     this.#options = options
     this.stats = options.stats ?? new HttpRequestStats(options.environment)
     this.#routes = new RouteTable(options.routes, options.environment)
+    this.#routes.add(SOCKET_ROUTE)
     // The server has no 'upgrade' listener, which would also get the requests in which clients offer HTTP/2.
     this.#server = createServer(
       {
@@ -275,9 +282,10 @@ export class HttpListener implements ConnectionOwner {
     else if (!exchange.isAdmitted || !connection.slot.fits(1)) {
       connection.slot.recordRejection(MEMORY_LIMIT_NAME)
       exchange.send(MEMORY_LIMIT_RESPONSE)
-    } else if (match !== null) void serveRoute(exchange, match, this.#options)
+    } else if (match !== null && !isHandshake(exchange)) void serveRoute(exchange, match, this.#options)
     else {
-      this.#whenSettled(exchange, this.#serveUnknownPath(exchange), (failure) =>
+      const work = isHandshake(exchange) ? this.#upgrade(exchange) : this.#loadRoute(exchange)
+      this.#whenSettled(exchange, work, (failure) =>
         this.#serve(exchange, this.#routes.find(exchange), failure),
       )
       return
@@ -285,9 +293,8 @@ export class HttpListener implements ConnectionOwner {
     if (connection instanceof HttpConnection) connection.startNext()
   }
 
-  /** Resolves to an error response, or to null if the request has opened a WebSocket or now has a route. */
-  async #serveUnknownPath(exchange: Exchange): Promise<HttpResponse | null> {
-    if (exchange.url === SOCKET_PATH && exchange instanceof HttpExchange) return this.#upgrade(exchange)
+  /** Resolves to an error response, or to null if the request now has a route. */
+  async #loadRoute(exchange: Exchange): Promise<HttpResponse | null> {
     await this.#routes.loadAll()
     if (this.#routes.find(exchange) !== null) return null
     const hint = this.#options.isPortal ? '' : ': see /docs for the API reference'
@@ -297,18 +304,22 @@ export class HttpListener implements ConnectionOwner {
   /** Switches a connection to a WebSocket. Resolves to an error response, or to null on success. */
   async #upgrade(exchange: HttpExchange): Promise<HttpResponse | null> {
     const { SocketConnection } = await import('./socket-connection.ts')
-    const { connection, headers, method, declaredBytes } = exchange
-    const isAlone = connection.exchanges.size === 1 && declaredBytes === 0
-    if (method !== 'GET' || headers['upgrade']?.toLowerCase() !== 'websocket' || !isAlone)
-      return gatewayProblemResponse('bad-request', `${SOCKET_PATH} only accepts the handshake of a WebSocket`)
     if (this.isReleasing())
       return gatewayProblemResponse(
         'not-ready',
         'the broker is shutting down, or is isolated from its cluster',
       )
-    new SocketConnection(exchange)
+    if (exchange.connection.exchanges.size > 1)
+      return gatewayProblemResponse('bad-request', 'the handshake of a WebSocket cannot be pipelined')
+    if (!exchange.isClosed) new SocketConnection(exchange)
     return null
   }
+}
+
+function isHandshake(exchange: Exchange): exchange is HttpExchange {
+  const { route, method, headers, declaredBytes } = exchange
+  if (route !== SOCKET_ROUTE || !(exchange instanceof HttpExchange)) return false
+  return method === 'GET' && declaredBytes === 0 && headers['upgrade']?.toLowerCase() === 'websocket'
 }
 
 /**

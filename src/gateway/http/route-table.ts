@@ -37,10 +37,12 @@ export class RouteTable {
   /** Adds the routes that are loaded, in short steps, so that a running broker keeps serving its other clients. */
   async addLoaded(): Promise<void> {
     const routes = [...this.#routes].filter((route) => !this.#added.has(route))
-    await new TimeSlice(this.#environment).map(routes, (route) => {
-      this.#router.on(route.method, route.path, unusedHandler, route)
-      this.#added.add(route)
-    })
+    await new TimeSlice(this.#environment).map(routes, (route) => this.add(route))
+  }
+
+  add(route: HttpRoute): void {
+    this.#router.on(route.method, route.path, unusedHandler, route)
+    this.#added.add(route)
   }
 
   loadAll(): Promise<void> {

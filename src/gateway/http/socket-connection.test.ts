@@ -310,6 +310,16 @@ describe('the handshake', () => {
     await expect(openCallSocket(url, { authorization: 'Bearer ann' })).rejects.toThrow('404')
   })
 
+  it('is counted as a route of its own', async () => {
+    const { url, listener } = await open()
+    await openCallSocket(url)
+    const counts = [...listener.stats.routes].map(([route, { countsByStatus }]) => [
+      route?.path,
+      ...countsByStatus,
+    ])
+    expect(counts).toEqual([['/v1/socket', [101, 1]]])
+  })
+
   it('is the only request that its path accepts', async () => {
     const response = await fetch(`${(await open()).url}/v1/socket`)
     expect([response.status, await response.text()]).toEqual([400, expect.stringContaining('WebSocket')])

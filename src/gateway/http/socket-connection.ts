@@ -165,7 +165,10 @@ export class SocketConnection extends ClientConnection {
       return true
     }
     if (!isCall(entry, message.length - this.#position) || this.#calls.has(entry[0])) {
-      this.#webSocket!.close(POLICY_VIOLATION, 'malformed call, or an ID that is in use')
+      this.#webSocket!.close(
+        POLICY_VIOLATION,
+        'an entry needs a newline, an unused ID, a URL that starts with / and lowercase header names',
+      )
       this.end()
       return false
     }
