@@ -21,6 +21,10 @@ interface MachineHostOptions<Command, Event, Reply, Effect, MachineType>
    * there is nothing to cancel.
    */
   cancellationOf?(command: Command): Command | null
+  /** Restores a command that another broker has packed. */
+  unpackCommand?(command: Command): Command
+  /** Packs the reply to a forwarded command. */
+  packReply?(reply: Reply | Rejected, command: Command): unknown
   /** Creates an empty state machine for one partition. Called before each replay of the partition's log. */
   createMachine(
     leaderEpoch: number,
@@ -224,17 +228,20 @@ export class MachineHost<
     partition: number,
     request: unknown,
     connection: Pick<Caller<Command>, 'onClose'>,
-  ): Promise<Reply | Rejected> {
+  ): Promise<unknown> {
     const processor = this.processorOf(partition)
     if (processor === null) return { rejected: 'not-leader' }
     const forwarded = request as ForwardedRequest<Command, Query>
     if ('query' in forwarded) return processor.query(forwarded.query)
-    const cancellation = this.#options.cancellationOf?.(forwarded.command) ?? null
-    if (cancellation === null) return processor.submit(forwarded.command)
-    const unsubscribe = connection.onClose(() => void this.processorOf(partition)?.submit(cancellation))
-    const reply = await processor.submit(forwarded.command)
-    unsubscribe()
-    return reply
+    const command = this.#options.unpackCommand?.(forwarded.command) ?? forwarded.command
+    const cancellation = this.#options.cancellationOf?.(command) ?? null
+    const unsubscribe =
+      cancellation === null
+        ? null
+        : connection.onClose(() => void this.processorOf(partition)?.submit(cancellation))
+    const reply = await processor.submit(command)
+    unsubscribe?.()
+    return this.#options.packReply?.(reply, command) ?? reply
   }
 
   /**

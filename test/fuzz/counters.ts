@@ -18,7 +18,6 @@ import {
 } from '../../src/extensions/counters/state/increment-aggregation.ts'
 import type { Contribution } from '../../src/extensions/counters/state/multi-cluster/contributions.ts'
 import type { ExportReply } from '../../src/extensions/counters/state/multi-cluster/export-changes.ts'
-import { unpackResult } from '../../src/extensions/counters/state/packed-changes.ts'
 import type { NamespaceSettings } from '../../src/extensions/counters/state/settings/namespace-settings.ts'
 import { SKETCH_KINDS } from '../../src/extensions/counters/state/sketches/sketch-kind.ts'
 import type { SketchUpdate } from '../../src/extensions/counters/state/sketches/sketch-store.ts'
@@ -202,7 +201,7 @@ class CounterModel {
       for (const { requestId: repliedId, reply } of this.#apply(
         this.#machine.decide(command, requestId, this.#context),
       ))
-        if ('changed' in reply) replies.set(repliedId, reply.changed.map(unpackResult))
+        if ('changed' in reply) replies.set(repliedId, reply.changed)
     }
     for (const [requestId, changes] of requests.entries())
       decide({ kind: 'change', namespace: namespaces[requestId]!, changes }, requestId)

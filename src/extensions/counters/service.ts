@@ -9,6 +9,7 @@ import type { CounterCommand, CounterQuery, CounterReply } from './state/counter
 import { type CounterEvent, counterCodec } from './state/counter-event.ts'
 import { CounterMachine } from './state/counter-machine.ts'
 import { IncrementDigest } from './state/increment-aggregation.ts'
+import { COMPACT_CHANGES } from './state/packed-changes.ts'
 import { CounterPuller } from './worker/counter-puller.ts'
 import { startSettingsReconciler } from './worker/settings-reconciler.ts'
 
@@ -22,6 +23,7 @@ export const counterService = defineService<
 >({
   ...counterManifest,
   codec: counterCodec,
+  compactForm: COMPACT_CHANGES,
   createMachine: (timerQueue, _tokenMin, memory, timeline) =>
     new CounterMachine(timerQueue, memory, timeline),
   startWorker: ({ settings }, { environment }, port) => startSettingsReconciler(settings, port, environment),

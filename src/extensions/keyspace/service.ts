@@ -9,6 +9,7 @@ import { redisEndpoints } from './resp/keyspace-commands.ts'
 import type { KeyspaceCommand, KeyspaceQuery, KeyspaceReply } from './state/keyspace-command.ts'
 import { type KeyspaceEvent, keyspaceCodec } from './state/keyspace-event.ts'
 import { BrokerState, KeyspaceMachine } from './state/keyspace-machine.ts'
+import { COMPACT_BATCHES } from './state/packed-batch.ts'
 
 const broker = new BrokerState()
 
@@ -22,6 +23,7 @@ export const keyspaceService = defineService<
 >({
   ...keyspaceManifest,
   codec: keyspaceCodec,
+  compactForm: COMPACT_BATCHES,
   createMachine: (_timerQueue, _tokenFloor, memory) =>
     new KeyspaceMachine(memory, new Scripting(systemEnvironment), broker, () =>
       systemEnvironment.monotonicMs(),

@@ -8,6 +8,7 @@ import { LimitChecker } from './local/limit-checker.ts'
 import { probeHome } from './local/linked-domain.ts'
 import { rateLimiterManifest } from './manifest.ts'
 import { limitCheckCommand, throttleCommand } from './resp/resp-commands.ts'
+import { COMPACT_CHECKS } from './state/compact-checks.ts'
 import {
   type LimiterCommand,
   type LimiterEvent,
@@ -29,6 +30,7 @@ export const rateLimiterService = defineService<
 >({
   ...rateLimiterManifest,
   codec: messagePackCodec(),
+  compactForm: COMPACT_CHECKS,
   createMachine: (_timerQueue, tokenFloor, { state }, timeline, shard) =>
     new LimiterMachine(state, shard, tokenFloor, timeline),
   isBackground: ({ kind }) => kind === 'sync-usage',

@@ -12,8 +12,8 @@ import type { ServiceManifest } from '../../model/service-manifest.ts'
 import type { SourceConfig } from '../../model/service-topic-option.ts'
 import type { Route } from '../partition-of-key.ts'
 import { isRejected, type Rejected } from '../pending-requests.ts'
-import type { ServiceHostOptions } from './host/service-host.ts'
-import { ServiceHost } from './host/service-host.ts'
+import type { CompactForm } from './compact-form.ts'
+import { ServiceHost, type ServiceHostOptions } from './host/service-host.ts'
 import type { DigestFactory } from './input/source-digest.ts'
 import type { LinkCapability, LinkHandler } from './linked-resource.ts'
 import { MemoryBudget, type MemoryConfig, type MemorySplit, type ReplicaCounts } from './memory-budget.ts'
@@ -116,6 +116,7 @@ interface MachineWith<Member extends keyof ServiceMachine<never, never, never>> 
 /** The part of a service's definition that the broker loads on first use. */
 interface ServiceCode<Command, Event, Reply, Query, Machine = ServiceMachine<Command, Event, Reply, Query>> {
   readonly codec: LegacySessionCodec<Event>
+  readonly compactForm?: CompactForm<Command, Reply>
   readonly sources?: ServiceSources
   readonly createMachine: MachineFactory<Machine>
   /**
@@ -211,7 +212,10 @@ export interface RoutePort<Command, Reply, Query = never>
 
 /** The dependencies that a broker provides when it starts a built-in service. */
 interface ServiceDependencies
-  extends Omit<ServiceHostOptions<never, never, never, never>, 'name' | 'codec' | 'createMachine'> {
+  extends Omit<
+    ServiceHostOptions<never, never, never, never>,
+    'name' | 'codec' | 'compactForm' | 'createMachine'
+  > {
   readonly memory: MemoryConfig
   /** See `MemoryBudget`. Default: one broker holds every partition. */
   readonly replicaCounts?: () => ReplicaCounts
@@ -362,6 +366,7 @@ function createService<Command, Event, Reply, Query>(
           cancellationOf: (command) => code().cancellationOf?.(command) ?? null,
           // A broker can send a command while the code is loading. The other callbacks need a led partition.
           isBackground: (command) => loaded?.isBackground?.(command) ?? false,
+          compactForm: () => loaded?.compactForm,
           startWorker: (machine, context) => code().startWorker?.(machine, context, port),
         },
         port,

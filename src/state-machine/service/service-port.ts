@@ -14,7 +14,7 @@ import type { Permission } from '../../model/security/permissions.ts'
 import type { InternalTopic } from '../internal-topic.ts'
 import { partitionOfKey, type Route } from '../partition-of-key.ts'
 import { isRejected, type Rejected } from '../pending-requests.ts'
-import type { AdapterQuery, ClientCommand } from './adapter/adapter-command.ts'
+import type { AdapterCommand, AdapterQuery, ClientCommand } from './adapter/adapter-command.ts'
 import type { ServiceInstanceOptions, ServicePartitions } from './host/service-instance.ts'
 import { authorizedTopics } from './input/authorized-topics.ts'
 import type { SourceTopics } from './input/source-topics.ts'
@@ -42,10 +42,17 @@ export type PeerPort<Reply = unknown, Query = never> = Pick<
 >
 
 /** The broker components behind a `ServicePort`. Its members of the same names describe them. */
-export interface PortDependencies<Command>
+export interface PortDependencies<Command, Reply>
   extends Pick<
-    ServiceInstanceOptions<never, never, never, never>,
-    'environment' | 'access' | 'sourceTopics' | 'sender' | 'keyring' | 'featureLevel' | 'validateRecord'
+    ServiceInstanceOptions<Command, never, Reply, never>,
+    | 'compactForm'
+    | 'environment'
+    | 'access'
+    | 'sourceTopics'
+    | 'sender'
+    | 'keyring'
+    | 'featureLevel'
+    | 'validateRecord'
   > {
   readonly topic: InternalTopic
   /** Returns the number of partitions with which `topic` will be created, if it does not exist yet. */
@@ -91,13 +98,13 @@ export class ServicePort<Command, Reply, Query = never> {
   /** The number of commands and queries so far whose partition this broker did not lead. */
   forwardedCount = 0
   #partitions: ServicePartitions<Command, unknown, Reply, Query> | null = null
-  #dependencies: Partial<PortDependencies<Command>> = {}
+  #dependencies: Partial<PortDependencies<Command, Reply>> = {}
   #sourceTopics: SourceTopics | null = null
   readonly #queues: RequestQueue[] = []
 
   /** Connects the port to the broker, and to the state machines that handle its requests from now on. */
   attach(
-    dependencies: Partial<PortDependencies<Command>>,
+    dependencies: Partial<PortDependencies<Command, Reply>>,
     partitions: ServicePartitions<Command, unknown, Reply, Query> | null,
   ): void {
     const { sourceTopics, access } = dependencies
@@ -183,8 +190,13 @@ export class ServicePort<Command, Reply, Query = never> {
       kind === 'command' ? !this.#dependencies.isBackground?.(request.command) : kind === 'query'
     if (isCounted && partition !== null) this.forwardedCount++
     const client = principal === undefined ? `key ${key}` : `user ${principal}`
-    const message = kind === 'query' ? { query: request } : { command: request }
-    return this.#partitions!.forward(partition, message, client) as Promise<Reply | Rejected>
+    const send = (message: { query: ClientQuery<Query> } | { command: AdapterCommand<Command> }) =>
+      this.#partitions!.forward(partition, message, client) as Promise<Reply | Rejected>
+    if (kind === 'query') return send({ query: request })
+    const form = this.#dependencies.compactForm?.()
+    if (form === undefined || kind !== 'command') return send({ command: request })
+    const command = form.packCommand(request.command, this.featureLevel) as Command
+    return send({ command: { ...request, command } }).then(form.unpackReply)
   }
 
   /** Returns true if the request must create the topic, or if its partition is still waiting for its leader. */

@@ -13,6 +13,7 @@ import type {
 } from '../../../src/extensions/keyspace/state/keyspace-command.ts'
 import { type KeyspaceEvent, keyspaceCodec } from '../../../src/extensions/keyspace/state/keyspace-event.ts'
 import { BrokerState, KeyspaceMachine } from '../../../src/extensions/keyspace/state/keyspace-machine.ts'
+import { COMPACT_BATCHES } from '../../../src/extensions/keyspace/state/packed-batch.ts'
 import { ANONYMOUS } from '../../../src/model/security/access-control.ts'
 import type { AdapterCommand } from '../../../src/state-machine/service/adapter/adapter-command.ts'
 import { type AdapterEvent, adapterCodec } from '../../../src/state-machine/service/adapter/adapter-event.ts'
@@ -72,7 +73,7 @@ export class FakeKeyspaceCluster {
         submit: async (_key, command) =>
           command.kind === 'lease-poll'
             ? this.#poll(command)
-            : (this.faults.shift()?.(command) ?? this.deliver(command)),
+            : (this.faults.shift()?.(command) ?? this.#forward(command)),
       },
     )
   }
@@ -108,6 +109,13 @@ export class FakeKeyspaceCluster {
 
   deliver(command: KeyspaceCommand, requestId = 0): KeyspaceReply {
     return this.#decide({ kind: 'command', command }, requestId)
+  }
+
+  /** Delivers a command in its compact form, as the runtime does. */
+  #forward(command: KeyspaceCommand): KeyspaceReply {
+    const { packCommand, unpackCommand, packReply, unpackReply } = COMPACT_BATCHES
+    const reply = this.deliver(unpackCommand(packCommand(command, this.featureLevel)))
+    return unpackReply(packReply(reply, this.featureLevel))
   }
 
   #decide(command: AdapterCommand<KeyspaceCommand>, requestId: number): KeyspaceReply {

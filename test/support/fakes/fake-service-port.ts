@@ -8,7 +8,7 @@ type Requests<Command, Reply, Query> = Pick<
 
 /** Returns a port whose requests go to the given functions instead of state machines. Default: a remote leader. */
 export function fakeServicePort<Command, Reply, Query = never>(
-  dependencies: Partial<PortDependencies<Command>>,
+  dependencies: Partial<PortDependencies<Command, Reply>>,
   requests: Partial<Requests<Command, Reply, Query>>,
 ): ServicePort<Command, Reply, Query> {
   const port = new ServicePort<Command, Reply, Query>()

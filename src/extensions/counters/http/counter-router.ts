@@ -8,7 +8,7 @@ import { isRejected, type Rejected } from '../../../state-machine/pending-reques
 import type { SourceEnd, SourceTopic } from '../../../state-machine/service/input/source-topics.ts'
 import type { CommandOrigin } from '../../../state-machine/service/service-port.ts'
 import { counterMachineKey } from '../counter-name.ts'
-import type { CounterChange, CounterChangeResult } from '../state/counter-change-batch.ts'
+import { type CounterChange, type CounterChangeResult, isIncrement } from '../state/counter-change-batch.ts'
 import type {
   CounterCommand,
   CounterPort,
@@ -18,7 +18,6 @@ import type {
 } from '../state/counter-command.ts'
 import type { CounterEntry } from '../state/counter-event.ts'
 import { mergeNamespacePages, type NamespaceSummary } from '../state/namespace-pagination.ts'
-import { type PackedChange, packChange, unpackResult } from '../state/packed-changes.ts'
 
 /** The number of commands that one request may have pending. */
 const CONCURRENT_COMMANDS_MAX = 128
@@ -54,12 +53,12 @@ export class CounterRouter {
     for (const routes of chunksOf([...indexesByRoute], CONCURRENT_COMMANDS_MAX)) {
       const rejections = await Promise.all(
         routes.map(async ([route, indexes]) => {
-          const packed = indexes.map((index) => packChange(changes[index]!))
-          const origin = isPerCounter ? originForCounter(request, packed) : request
-          const reply = await this.#port.submit(route, { kind: 'change', namespace, changes: packed }, origin)
+          const own = indexes.map((index) => changes[index]!)
+          const origin = isPerCounter ? originForCounter(request, own) : request
+          const reply = await this.#port.submit(route, { kind: 'change', namespace, changes: own }, origin)
           if (isRejected(reply)) return reply
           const { changed } = reply as ReplyWith<'changed'>
-          for (const [position, index] of indexes.entries()) results[index] = unpackResult(changed[position]!)
+          for (const [position, index] of indexes.entries()) results[index] = changed[position]!
           return null
         }),
       )
@@ -178,9 +177,9 @@ export class CounterRouter {
 }
 
 /** Identifies the increments of one counter by their amounts, so that a retry may batch them differently. */
-function originForCounter(origin: CommandOrigin, changes: readonly PackedChange[]): CommandOrigin {
-  if (!changes.every((change) => Array.isArray(change))) return origin
+function originForCounter(origin: CommandOrigin, changes: readonly CounterChange[]): CommandOrigin {
+  if (!changes.every(isIncrement)) return origin
   const { principal, fence, idempotency } = origin
-  const requestHash = changes.map(([, by]) => by).join()
+  const requestHash = changes.map(({ by }) => by).join()
   return { principal, idempotency: { key: idempotency!.key, requestHash }, ...(fence && { fence }) }
 }

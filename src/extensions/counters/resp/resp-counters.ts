@@ -12,7 +12,6 @@ import {
   changeWeight,
 } from '../state/counter-change-batch.ts'
 import type { CounterPort, ReplyWith } from '../state/counter-command.ts'
-import { packChange, unpackResult } from '../state/packed-changes.ts'
 import { CounterKeyParser, type ParsedCounterKey } from './counter-key-parser.ts'
 
 /** The Redis error for an argument that is not an integer. */
@@ -123,16 +122,15 @@ export class RespCounters {
     const replies = new Array<unknown>(requests.length)
     const byNamespace = groupBy(requests.keys(), (index) => requests[index]!.namespace)
     const submitted = Array.from(byNamespace, async ([namespace, indexes]) => {
-      const isUnused =
-        indexes.every((index) => requests[index]!.change.kind === 'get') && (await this.#port.isUnused())
-      const changes = indexes.map((index) => packChange(requests[index]!.change))
+      const changes = indexes.map((index) => requests[index]!.change)
+      const isUnused = changes.every(({ kind }) => kind === 'get') && (await this.#port.isUnused())
       const reply = isUnused
         ? { changed: changes.map(() => NOT_FOUND) }
         : await this.#port.submit(partition, { kind: 'change', namespace, changes }, { principal })
       for (const [position, index] of indexes.entries())
         replies[index] = isRejected(reply)
           ? REJECTIONS[reply.rejected]
-          : formatResult(unpackResult((reply as ReplyWith<'changed'>).changed[position]!), requests[index]!)
+          : formatResult((reply as ReplyWith<'changed'>).changed[position]!, requests[index]!)
     })
     await Promise.all(submitted)
     return replies

@@ -53,6 +53,11 @@ export type CounterChangeError = { readonly error: 'overflow' | 'not-found' } | 
  */
 export type CounterChangeResult = { readonly value: Int64; readonly encoded?: Buffer } | CounterChangeError
 
+/** Returns whether a change is a client's increment, rather than an imported one or another operation. */
+export function isIncrement(change: CounterChange): change is Extract<CounterChange, { kind: 'add' }> {
+  return change.kind === 'add' && change.isImported !== true
+}
+
 /**
  * The number of characters in a counter name or sketch item that cost as much to process as one plain
  * increment.

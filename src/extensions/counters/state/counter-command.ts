@@ -3,10 +3,10 @@ import type { PageRequest } from '../../../base/page-collector.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { RoutePort } from '../../../state-machine/service/define-service.ts'
 import type { SourceTopic } from '../../../state-machine/service/input/source-topics.ts'
+import type { CounterChange, CounterChangeResult } from './counter-change-batch.ts'
 import type { CounterEntry } from './counter-event.ts'
 import type { ExportCommand, ExportReply } from './multi-cluster/export-changes.ts'
 import type { NamespaceSummary } from './namespace-pagination.ts'
-import type { PackedChange, PackedResult } from './packed-changes.ts'
 import type {
   ExpireIdleCommand,
   SettingsCommand,
@@ -20,7 +20,7 @@ import type { BucketSum, WindowTotal } from './windows/window-sums.ts'
 
 /** A command for the counter state machine. */
 export type CounterCommand =
-  | { readonly kind: 'change'; readonly namespace: string; readonly changes: readonly PackedChange[] }
+  | { readonly kind: 'change'; readonly namespace: string; readonly changes: readonly CounterChange[] }
   /**
    * Waits one second, then returns the counter's value. The timer command carries the original request ID in
    * `replyTo`.
@@ -92,7 +92,7 @@ export interface CounterValue {
 
 export type CounterReply =
   /** Reply to `change`: one result per operation, in request order. */
-  | { readonly changed: readonly PackedResult[] }
+  | { readonly changed: readonly CounterChangeResult[] }
   /** Reply to a `CounterQuery` or a `watch` command. */
   | CounterValue
   /**

@@ -9,6 +9,7 @@ import type { CounterChange } from './counter-change-batch.ts'
 import type { CounterCommand, CounterReply } from './counter-command.ts'
 import type { CounterEvent } from './counter-event.ts'
 import { CounterMachine } from './counter-machine.ts'
+import { COMPACT_CHANGES } from './packed-changes.ts'
 
 const change = (...changes: readonly CounterChange[]): CounterCommand => ({
   kind: 'change',
@@ -40,8 +41,13 @@ describe('CounterMachine', () => {
   it('replies to packed increments with bare values or errors, in order with other operations', () => {
     const max = '9223372036854775807'
     const changes = [['a', 2], { kind: 'get', name: 'a' }, ['b', max], ['b', 1]] as const
-    const { replies } = runIteration(new CounterMachine(), { kind: 'change', namespace: 'web', changes })
-    expect(replies).toEqual([[2, { value: 2 }, max, { error: 'overflow' }]])
+    const packed = { kind: 'change', namespace: 'web', changes } as const
+    const command = COMPACT_CHANGES.unpackCommand(packed)
+    expect(COMPACT_CHANGES.packCommand(command, 1)).toEqual(packed)
+    const reply = { changed: runIteration(new CounterMachine(), command).replies[0] } as CounterReply
+    const packedReply = COMPACT_CHANGES.packReply(reply, 1)
+    expect(packedReply).toEqual({ changed: [2, 2, max, { error: 'overflow' }] })
+    expect(COMPACT_CHANGES.unpackReply(packedReply)).toEqual(reply)
   })
 
   it('coalesces concurrent increments into one event and returns each intermediate value', () => {

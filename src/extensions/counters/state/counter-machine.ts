@@ -43,7 +43,6 @@ import { exportChanges, recordInFeed } from './multi-cluster/export-changes.ts'
 import { checkpointInherited, inherit } from './multi-cluster/inherited-values.ts'
 import { namespacePage } from './namespace-pagination.ts'
 import { NamespaceState, openNamespaceAccount } from './namespace-state.ts'
-import { packResult, unpackChange } from './packed-changes.ts'
 import { expiryDenial } from './settings/namespace-settings.ts'
 import { CounterSettingsStore } from './settings/settings-store.ts'
 import { SketchChanges, SketchStore } from './sketches/sketch-store.ts'
@@ -147,7 +146,7 @@ export class CounterMachine
       return timerOnly({ key: `watch ${requestId}`, delayMs: WATCH_INTERVAL_MS, command: nextCommand })
     }
     this.#queued.push({ requestId, command, user: context.principal ?? NO_USER })
-    for (const change of command.changes) this.#queuedWeight += changeWeight(unpackChange(change))
+    for (const change of command.changes) this.#queuedWeight += changeWeight(change)
     if (this.#queuedWeight >= BATCH_WEIGHT_MAX) return this.#flush(context)
     if (this.#queued.length > 1) return NO_CHANGE
     return timerOnly({ key: 'settle', delayMs: END_OF_ITERATION, command: { kind: 'flush' } })
@@ -270,11 +269,10 @@ export class CounterMachine
     const batch = this.#createBatch(context)
     const replies = this.#queued.map(({ requestId, user, command: { namespace, changes } }) => {
       this.#reservations.user = user
-      const changed = changes.map((packed) => {
-        const change = unpackChange(packed)
+      const changed = changes.map((change) => {
         const result = batch.stage(namespace, change, context.wallMs)
         if (change.kind === 'add' && 'value' in result) addTo(this.#incrementCounts, namespace, 1)
-        return packResult(packed, result)
+        return result
       })
       return { requestId, reply: { changed } }
     })

@@ -10,7 +10,6 @@ import { rejectionMessages } from '../../../state-machine/service/requests/rejec
 import type { CommandOrigin } from '../../../state-machine/service/service-port.ts'
 import { callerOf } from '../state/caller.ts'
 import { type Args, type KeyspacePort, MACHINE_KEY } from '../state/keyspace-command.ts'
-import { unpackStrings } from '../state/long-strings.ts'
 import { escapeBytes, escapeStart } from './escaped-text.ts'
 import { type KEY_SCHEMA, PREVIEW_BYTES_MAX, PREVIEW_ELEMENTS_MAX } from './schemas.ts'
 
@@ -137,7 +136,7 @@ export class KeyBrowser {
           escapeBytes(first.error),
         ),
       )
-    return unpackStrings(reply.replies)
+    return reply.replies
   }
 }
 

@@ -3,7 +3,6 @@ import type { MemoryPool } from '../../../base/memory-pool.ts'
 import { sleep, withTimeout } from '../../../base/timing.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
 import { type KeyspacePort, MACHINE_KEY } from '../state/keyspace-command.ts'
-import { unpackStrings } from '../state/long-strings.ts'
 import { type Delivery, POLL_WAIT_MS, type PollResult, type Selector } from './messages.ts'
 import { BoundedMatcher } from './patterns.ts'
 
@@ -170,7 +169,7 @@ export class SubscriptionHub {
     )
     this.#isWaiting = false
     if (result === null || isRejected(result) || result.kind !== 'pubsub-poll') return false
-    await this.#deliver(unpackStrings(result), isFirst)
+    await this.#deliver(result, isFirst)
     for (const waiter of waiters) {
       waiter.remaining -= counts.length
       if (waiter.remaining <= 0) this.#finish(waiter, true)

@@ -20,10 +20,7 @@ import {
   type Pipeline,
   type Request,
 } from '../state/keyspace-command.ts'
-import { packStrings, unpackStrings } from '../state/long-strings.ts'
-import { packBatch } from '../state/packed-batch.ts'
 import { readEmptyKeyspace } from '../state/read-empty-keyspace.ts'
-import { LARGE_VALUE_LEVEL } from '../store/limits.ts'
 import { type Identity, RouterConnection } from './router-connection.ts'
 import { ScriptSources } from './script-sources.ts'
 
@@ -143,24 +140,13 @@ export class KeyspaceRouter implements BatchSender<Request, ByteString, Identity
     return result
   }
 
-  /** Adds an attempt to `attempts`, where it stays if it times out. */
-  #attempt(batch: Batch, attempts: Promise<KeyspaceReply>[]): Promise<KeyspaceReply> {
-    const port = this.#port
-    if (port.isLeaderFor(MACHINE_KEY)) {
-      attempts.push(port.submit(MACHINE_KEY, batch))
-      return attempts.at(-1)!
-    }
-    const packed = port.featureLevel < LARGE_VALUE_LEVEL ? packBatch(batch) : packStrings(packBatch(batch))
-    attempts.push(port.submit(MACHINE_KEY, packed).then(unpackStrings))
-    return withTimeout(port.environment!, ATTEMPT_MS, attempts.at(-1)!, TIMED_OUT)
-  }
-
   async #send(pipelines: readonly Pipeline[]): Promise<BatchResult | Failure> {
     const port = this.#port
     const environment = port.environment!
     const deadlineMs = environment.monotonicMs() + HOLD_MS
     const sequence = ++this.#sequence
     const leaderId = this.#scripts.isEmpty ? null : this.#leaderId
+    // An attempt that times out stays in this list.
     const attempts: Promise<KeyspaceReply>[] = []
     for (;;) {
       const batch: Batch = {
@@ -172,7 +158,11 @@ export class KeyspaceRouter implements BatchSender<Request, ByteString, Identity
         valueBytesMax: port.valueBytesMax,
         pipelines,
       }
-      let result = await this.#attempt(batch, attempts)
+      const reply = port.submit(MACHINE_KEY, batch)
+      attempts.push(reply)
+      let result = await (port.isLeaderFor(MACHINE_KEY)
+        ? reply
+        : withTimeout(environment, ATTEMPT_MS, reply, TIMED_OUT))
       this.#followsFailure = isRejected(result)
       if (isRejected(result)) {
         const isLasting = result.rejected === 'truncated' || result.rejected === 'write-fenced'

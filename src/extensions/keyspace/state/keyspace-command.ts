@@ -57,20 +57,6 @@ export interface Batch extends Session {
   readonly pipelines: readonly Pipeline[]
 }
 
-/** A batch as it is forwarded. Without pipelining, the field names of a `Pipeline` outweigh its request. */
-export interface PackedBatch extends Omit<Batch, 'kind' | 'pipelines'> {
-  readonly kind: 'packed-batch'
-  /** The callers of the batch, each listed once for a run of consecutive pipelines. */
-  readonly callers: readonly Owner[]
-  readonly pipelines: readonly (readonly [
-    callerIndex: number,
-    database: number,
-    isResp3: boolean,
-    requests: readonly Request[],
-    isDeferred: boolean,
-  ])[]
-}
-
 /** The outcome of a batch. A request without a reply did not run, and the sender submits it again. */
 export interface BatchResult {
   readonly kind: 'batch'
@@ -96,7 +82,6 @@ export interface Call {
 
 export type KeyspaceCommand =
   | Batch
-  | PackedBatch
   | PubSubCommand
   | LeaseCommand
   /** Continues to serve or cancel waiters, if that did not fit in one decision. */

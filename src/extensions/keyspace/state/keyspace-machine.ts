@@ -40,8 +40,6 @@ import type {
 } from './keyspace-command.ts'
 import type { KeyspaceEvent } from './keyspace-event.ts'
 import { LeaderTime } from './leader-time.ts'
-import { packStrings, unpackStrings } from './long-strings.ts'
-import { unpackBatch } from './packed-batch.ts'
 import { type KeyspaceState, RequestRunner } from './request-runner.ts'
 import { Watches } from './watches.ts'
 
@@ -147,23 +145,16 @@ export class KeyspaceMachine
   }
 
   sessionOf(command: KeyspaceCommand): Session | undefined {
-    return command.kind === 'batch' || command.kind === 'packed-batch' ? command : undefined
+    return command.kind === 'batch' ? command : undefined
   }
 
   decide(command: KeyspaceCommand, requestId: number, context: Context): KeyspaceDecision {
     if ('valueBytesMax' in command) this.#valueBytesMax = command.valueBytesMax ?? this.#valueBytesMax
     this.store.featureLevel = context.featureLevel
     this.store.limits = sizeLimitsOf(this.#valueBytesMax, context.featureLevel)
-    const decision: KeyspaceDecision = isPubSubCommand(command)
+    return isPubSubCommand(command)
       ? this.mailboxes.decide(command, requestId)
       : this.#withWaiters(this.#decideOnKeys(command, requestId, context))
-    if (decision.replies === undefined || context.featureLevel < LARGE_VALUE_LEVEL) return decision
-    // Only an unpacked batch is certain to come from this broker.
-    const isLocal = (id: number) => command.kind === 'batch' && id === requestId
-    return {
-      ...decision,
-      replies: decision.replies.map((each) => (isLocal(each.requestId) ? each : packStrings(each))),
-    }
   }
 
   #decideOnKeys(
@@ -188,8 +179,6 @@ export class KeyspaceMachine
     this.store.seed(context)
     const runner = new RequestRunner(this, this.#clock, context)
     if (command.kind === 'batch') return this.#decideBatch(command, requestId, runner)
-    if (command.kind === 'packed-batch')
-      return this.#decideBatch(unpackBatch(unpackStrings(command)), requestId, runner)
     const reply = this.#runCall(command, runner)
     return { ...replyWith(requestId, reply, this.#takeChanges()), timers: this.#timersAfter(runner) }
   }

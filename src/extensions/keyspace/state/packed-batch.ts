@@ -1,5 +1,36 @@
 import type { Owner } from '../../../model/security/owner.ts'
-import type { Batch, PackedBatch, Pipeline } from './keyspace-command.ts'
+import type { CompactForm } from '../../../state-machine/service/compact-form.ts'
+import { LARGE_VALUE_LEVEL } from '../store/limits.ts'
+import type { Batch, KeyspaceCommand, KeyspaceReply, Pipeline, Request } from './keyspace-command.ts'
+import { packStrings, unpackStrings } from './long-strings.ts'
+
+/** A batch as it is forwarded. Without pipelining, the field names of a `Pipeline` outweigh its request. */
+interface PackedBatch extends Omit<Batch, 'kind' | 'pipelines'> {
+  readonly kind: 'packed-batch'
+  /** The callers of the batch, each listed once for a run of consecutive pipelines. */
+  readonly callers: readonly Owner[]
+  readonly pipelines: readonly (readonly [
+    callerIndex: number,
+    database: number,
+    isResp3: boolean,
+    requests: readonly Request[],
+    isDeferred: boolean,
+  ])[]
+}
+
+/** Forwards a batch as a `PackedBatch`, and long strings as Buffers. */
+export const COMPACT_BATCHES: CompactForm<KeyspaceCommand, KeyspaceReply, PackedBatch, KeyspaceReply> = {
+  packCommand: (command, level) =>
+    command.kind === 'batch' ? packStringsAt(packBatch(command), level) : command,
+  unpackCommand: (command) =>
+    command.kind === 'packed-batch' ? unpackBatch(unpackStrings(command)) : command,
+  packReply: packStringsAt,
+  unpackReply: unpackStrings,
+}
+
+function packStringsAt<Message>(message: Message, featureLevel: number): Message {
+  return featureLevel < LARGE_VALUE_LEVEL ? message : packStrings(message)
+}
 
 /** Converts a batch to the form in which it is forwarded. */
 export function packBatch(batch: Batch): PackedBatch {

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { FakeKeyspaceCluster } from '../../../../test/support/fakes/fake-keyspace-cluster.ts'
 import { packStrings, unpackStrings } from './long-strings.ts'
+import { COMPACT_BATCHES } from './packed-batch.ts'
 
 const MIB = 1024 * 1024
 const VALUE = '\xff'.repeat(2 * MIB)
@@ -28,7 +29,8 @@ it('keeps the limit and the message format of older brokers below release level 
   expect(await send('SET k', VALUE)).toMatch(/limit of 1048576; run 'millrace cluster features --upgrade'/)
   const forward = (command: Parameters<typeof cluster.deliver>[0]) => {
     const reply = cluster.deliver(command)
-    expect(JSON.stringify([command, reply])).not.toContain('Buffer')
+    const packed = [COMPACT_BATCHES.packCommand(command, 1), COMPACT_BATCHES.packReply(reply, 1)]
+    expect(JSON.stringify(packed)).not.toContain('Buffer')
     return reply
   }
   cluster.faults.push(forward, forward)

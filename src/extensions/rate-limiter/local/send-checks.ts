@@ -2,7 +2,6 @@ import { isRejected, type Rejected } from '../../../state-machine/pending-reques
 import type { CommandOrigin, ServicePort } from '../../../state-machine/service/service-port.ts'
 import type { CheckResult } from '../checks/evaluate-check.ts'
 import type { LimitCheck } from '../checks/limit-check.ts'
-import { packChecks, unpackResults } from '../checks/packed-checks.ts'
 import type { LimiterCommand, LimiterReply } from '../state/limiter-machine.ts'
 
 /** The client behind some checks. `partition` is set if the endpoint has already batched the checks for it. */
@@ -58,7 +57,7 @@ export function sendChecks(
   )
 }
 
-/** Submits checks as one command, packed if it is forwarded or its reply is stored. */
+/** Submits checks as one command. */
 async function submitChecks(
   port: Port,
   domain: string,
@@ -66,14 +65,8 @@ async function submitChecks(
   checks: Checks,
   origin: CheckOrigin,
 ): Promise<PartitionResult> {
-  const command: LimiterCommand =
-    port.isLeaderFor(partition) && origin?.idempotency === undefined
-      ? { kind: 'check', domain, checks }
-      : { kind: 'check', domain, packed: packChecks(checks) }
-  const reply = await submitToPartition(port, partition, command, origin)
-  if (isRejected(reply) || 'results' in reply) return reply
-  if (!('packed' in reply)) return { rejected: 'unavailable' }
-  return { results: unpackResults(reply.packed), nowMs: reply.nowMs, isByKey: reply.isByKey }
+  const reply = await submitToPartition(port, partition, { kind: 'check', domain, checks }, origin)
+  return isRejected(reply) || 'results' in reply ? reply : { rejected: 'unavailable' }
 }
 
 /** Only a leader stores the responses for an Idempotency-Key and the fencing tokens of locks. */

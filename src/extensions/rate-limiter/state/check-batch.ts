@@ -20,7 +20,6 @@ export interface CheckBatchProgress {
   /** The keys whose usage is persisted with the reply; null if the reply is not stored. */
   readonly usedKeys: UsedKeys | null
   readonly replaced: ReplacedLimits
-  readonly isPacked: boolean
 }
 
 /**

@@ -22,7 +22,6 @@ import type { TimerChange } from '../../../state-machine/state-machine.ts'
 import { StateMap } from '../../../state-machine/state-map.ts'
 import type { CheckResult } from '../checks/evaluate-check.ts'
 import type { LimitCheck } from '../checks/limit-check.ts'
-import { type PackedChecks, type PackedResults, packResults, unpackChecks } from '../checks/packed-checks.ts'
 import { ImportedLimits } from '../envoy/imported-limits.ts'
 import type { LimitCounts } from '../http/schemas.ts'
 import { LIMIT_METRICS } from '../metrics.ts'
@@ -106,9 +105,10 @@ interface SetCommand {
   readonly isDryRun?: true
 }
 
-/** A batch of checks. If they are packed, so are their results. */
-type CheckCommand = ({ readonly checks: readonly LimitCheck[] } | { readonly packed: PackedChecks }) & {
+/** A batch of checks. */
+interface CheckCommand {
   readonly kind: 'check'
+  readonly checks: readonly LimitCheck[]
   /**
    * Set when a batch continues in a later event loop iteration: its results so far, request ID and keys to
    * persist.
@@ -169,7 +169,6 @@ export type LimiterReply = { readonly isByKey?: boolean } /**
   | { readonly limits: readonly LimitState[] }
   /** Reply to `check`. `nowMs` is the time of evaluation. */
   | { readonly results: readonly CheckResult[]; readonly nowMs: number }
-  | { readonly packed: PackedResults; readonly nowMs: number }
   | { readonly snapshot: DefinitionSnapshot }
   | AdoptionReply
   /** Reply to `partition` if the domain has limits. */
@@ -655,13 +654,12 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
    */
   #check(domain: string, batch: CheckCommand, requestId: number, context: ServiceContext): Decision {
     const limits = this.#limitsOf(domain)
-    const checks = 'packed' in batch ? unpackChecks(batch.packed) : batch.checks
+    const { checks } = batch
     const progress = batch.progress ?? {
       results: [],
       requestId,
       usedKeys: context.storesReply(requestId) ? new UsedKeys() : null,
       replaced: { names: new Set<string>(), checkCount: 0 },
-      isPacked: 'packed' in batch,
     }
     const { results, requestId: batchRequestId, usedKeys } = progress
     const imported = this.#imported.get(domain) ?? ImportedLimits.of(limits)
@@ -679,10 +677,7 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
     if (results.length === checks.length) {
       const usages = [...(usedKeys?.rows(limits, this.#nowMs) ?? [])]
       const nowMs = this.#nowMs
-      const isByKey = this.partitioning.isByKey(domain, limits)
-      const reply = progress.isPacked
-        ? { packed: packResults(results), nowMs, isByKey }
-        : { results, nowMs, isByKey }
+      const reply = { results, nowMs, isByKey: this.partitioning.isByKey(domain, limits) }
       // A retry must not get redirects again that are outdated by then.
       const isInterim = usedKeys !== null && results.every((result) => 'partition' in result)
       const events = usages.map((usage): LimiterEvent => ({ kind: 'usage', domain, ...usage, atMs: nowMs }))

@@ -3,6 +3,7 @@ import { ANONYMOUS } from '../../../model/security/access-control.ts'
 import type { HostedMachine } from '../../hosted-machine.ts'
 import type { CheckpointSizes } from '../../rolling-checkpoint.ts'
 import { type DecisionContext, EMPTY_DECISION } from '../../state-machine.ts'
+import type { CompactForm } from '../compact-form.ts'
 import { DEFAULT_SERVICE_SIZES, type ServiceSizes } from '../host/service-size-limits.ts'
 import { Inbox } from '../input/inbox.ts'
 import { consumeSlice, decideSourceStart } from '../input/input-decisions.ts'
@@ -116,6 +117,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
     values: ValueStore | null = null,
     receipts: ReceiptStore<Reply> | null = null,
     timeline = 0,
+    compactForm?: CompactForm<Command, Reply>,
   ) {
     this.#values = values
     this.poisonPills = poisonPills
@@ -126,7 +128,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
     this.quotas = new OutputQuotas(this.outputBuffer, memory.output)
     this.#receipts = receipts
     this.#sessions = new SessionTable(memory.responses, timeline)
-    this.#idempotency = new IdempotencyStore(this.#sessions, machine, receipts)
+    this.#idempotency = new IdempotencyStore(this.#sessions, machine, receipts, compactForm)
     this.#fencingTokens = new FencingTokenStore(memory.fences)
     this.#rowReceipts = new RowReceipts(memory.fences)
     const { inbox, outputBuffer, quotas } = this

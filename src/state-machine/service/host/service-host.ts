@@ -20,7 +20,7 @@ import {
 /** The code of a built-in service, and the broker components with which `ServiceHost` runs it. */
 export interface ServiceHostOptions<Command, Event, Reply, Query>
   extends ServiceInstanceOptions<Command, Event, Reply, Query>,
-    PortDependencies<Command> {
+    PortDependencies<Command, Reply> {
   /** The name of the service in log messages. */
   readonly name: string
   readonly codec: LegacySessionCodec<Event>
@@ -58,6 +58,14 @@ export class ServiceHost<Command, Event, Reply, Query = never> {
     this.partitions = new MachineHost({
       ...options,
       codec: adapterCodec(options.codec),
+      unpackCommand(request) {
+        const form = options.compactForm?.()
+        return form && request.kind === 'command'
+          ? { ...request, command: form.unpackCommand(request.command) }
+          : request
+      },
+      packReply: (reply, { kind }) =>
+        kind === 'command' ? options.compactForm?.()?.packReply(reply as Reply, port.featureLevel) : reply,
       cancellationOf: (request) => {
         // Do not cancel a command with an Idempotency-Key: the client will retry to get the reply.
         if (request.kind !== 'command' || request.idempotency !== undefined) return null

@@ -18,6 +18,7 @@ import type {
 import type { AdapterEvent } from '../adapter/adapter-event.ts'
 import type { PoisonPills } from '../adapter/poison-pills.ts'
 import { ServiceAdapter } from '../adapter/service-adapter.ts'
+import type { CompactForm } from '../compact-form.ts'
 import { authorizedLookups, authorizedTopics } from '../input/authorized-topics.ts'
 import type { RecordLookups, SourceTopics } from '../input/source-topics.ts'
 import type { PartitionMemory } from '../memory-budget.ts'
@@ -43,6 +44,8 @@ export interface ServiceInstanceOptions<Command, Event, Reply, Query> {
     machine: ServiceMachine<Command, Event, Reply, Query>,
     context: WorkerContext<Command, Reply>,
   ): ServiceWorker | undefined
+  /** Returns the service's compact form, if it has one. */
+  compactForm?(): CompactForm<Command, Reply> | undefined
   /**
    * Gives the service's background workers access to the topics that they read. Required, along with `sender`
    * and `keyring`, if the service has workers.
@@ -191,6 +194,7 @@ export class ServiceInstance<Command, Event, Reply, Query>
       this.#values,
       this.#receipts,
       timeline,
+      options.compactForm?.(),
     )
     this.machine.outputBuffer.isErasedCopy = options.isErasedCopy
     if (options.isLossAccepted?.(partition, log.startOffset))

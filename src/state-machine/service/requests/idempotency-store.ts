@@ -8,6 +8,7 @@ import {
 } from '../../../endpoint/idempotency-problems.ts'
 import type { DecisionContext, RequestReply } from '../../state-machine.ts'
 import type { AdapterEvent } from '../adapter/adapter-event.ts'
+import type { CompactForm } from '../compact-form.ts'
 import type { ServiceMachine } from '../service-machine.ts'
 import { receiptHashes } from './receipt-hashes.ts'
 import type { ReceiptStore } from './receipt-store.ts'
@@ -45,6 +46,7 @@ export class IdempotencyStore<Command, Reply> {
   readonly #sessions: SessionTable
   readonly #machine: Pick<ServiceMachine<Command, unknown, Reply>, 'receipts' | 'sessionOf'>
   readonly #receipts: ReceiptStore<Reply> | null
+  readonly #compactForm: CompactForm<Command, Reply> | undefined
   /** The requests without a reply, by request ID. */
   readonly #pending = new Map<number, SessionRequest>()
   /** The pending requests that a retry could meet, because their first decision did not reply. */
@@ -54,7 +56,9 @@ export class IdempotencyStore<Command, Reply> {
     sessions: SessionTable,
     machine: Pick<ServiceMachine<Command, unknown, Reply>, 'receipts' | 'sessionOf'> = {},
     receipts: ReceiptStore<Reply> | null = null,
+    compactForm?: CompactForm<Command, Reply>,
   ) {
+    this.#compactForm = compactForm
     this.#sessions = sessions
     this.#machine = machine
     this.#receipts = receipts
@@ -95,7 +99,8 @@ export class IdempotencyStore<Command, Reply> {
       return reject(request, 'reused')
     if (stored.reply === null) return reject(request, 'response-lost')
     if (request.type === 'broker') return stored.reply as Reply
-    return packr.unpack(Buffer.from(stored.reply as string, 'latin1')) as Reply
+    const reply = packr.unpack(Buffer.from(stored.reply as string, 'latin1')) as Reply
+    return this.#compactForm?.unpackReply(reply) ?? reply
   }
 
   /** Registers a request that `find` does not know as pending. Returns a rejection if it must not run. */
@@ -138,10 +143,14 @@ export class IdempotencyStore<Command, Reply> {
       if (entry.isInterim || (isBroker && entry.isRepeatable && !request.followsFailure)) return entry
       const internal = request.hasReceipt
         ? this.#receipts!.eventFor(request.user, request.hashes!, reply, context.wallMs)
-        : this.#replyEvent(request, isBroker ? withinLimit(reply) : packr.pack(reply), context)
+        : this.#replyEvent(request, isBroker ? withinLimit(reply) : this.#encode(reply, context), context)
       if (internal !== null) events.push({ internal, event: null })
       return { requestId, reply }
     })
+  }
+
+  #encode(reply: Reply, { featureLevel }: DecisionContext): Buffer {
+    return packr.pack(this.#compactForm?.packReply(reply, featureLevel) ?? reply)
   }
 
   #replyEvent(request: SessionRequest, reply: unknown, context: DecisionContext): SessionEvent {
