@@ -50,8 +50,8 @@ test('routes a key to one state machine and rejects commands for partitions that
   const ledPartition = host.partitionOf('a')!
   await host.lead(ledPartition, new MemoryMachineLog())
   expect(await host.submit('a', ADD)).toEqual({ sum: 1 })
-  expect(await host.submitToPartition(ledPartition, ADD)).toEqual({ sum: 2 })
-  expect(await host.submitToPartition((ledPartition + 1) % 3, ADD)).toEqual({ rejected: 'not-leader' })
+  expect(await host.submit(ledPartition, ADD)).toEqual({ sum: 2 })
+  expect(await host.submit((ledPartition + 1) % 3, ADD)).toEqual({ rejected: 'not-leader' })
   host.resign(ledPartition)
   expect(await host.submit('a', ADD)).toEqual({ rejected: 'not-leader' })
 })
@@ -60,7 +60,7 @@ test('submitToAll reaches every state machine and is rejected if one is unavaila
   const { host } = createHost()
   const logs = [new MemoryMachineLog(), new MemoryMachineLog()]
   for (const [partition, log] of logs.entries()) await host.lead(partition, log)
-  await host.submitToPartition(1, ADD)
+  await host.submit(1, ADD)
   expect(await host.submitToAll({ kind: 'read' })).toEqual([{ sum: 0 }, { sum: 1 }])
   logs[0]!.setRejection('unavailable')
   expect(await host.submitToAll({ kind: 'read' })).toEqual({ rejected: 'unavailable' })
@@ -87,13 +87,13 @@ test('withdraws a forwarded command if the sending broker disconnects before the
 test('reloads a state machine that throws without affecting the others', async () => {
   const { host, instances, environment } = createHost()
   for (const partition of [0, 1]) await host.lead(partition, new MemoryMachineLog())
-  await host.submitToPartition(0, ADD)
-  expect(await host.submitToPartition(0, { kind: 'broken' })).toEqual({ rejected: 'unavailable' })
+  await host.submit(0, ADD)
+  expect(await host.submit(0, { kind: 'broken' })).toEqual({ rejected: 'unavailable' })
   expect(instances.map(({ isClosed }) => isClosed)).toEqual([true, false])
-  expect(await host.submitToPartition(1, ADD)).toEqual({ sum: 1 })
+  expect(await host.submit(1, ADD)).toEqual({ sum: 1 })
   environment.advance(1_000)
   await nextTurn()
-  expect(await host.submitToPartition(0, ADD)).toEqual({ sum: 2 })
+  expect(await host.submit(0, ADD)).toEqual({ sum: 2 })
   expect([...host.machines()]).toEqual([instances[2]!.machine, instances[1]!.machine])
 })
 
@@ -110,7 +110,7 @@ test('lists no state machine that is still loading or has been unloaded', async 
   log.setRejection('unavailable')
   expect(listed()).toEqual([[machine], [[0, machine]]])
   log.setRejection(null)
-  await host.submitToPartition(0, { kind: 'broken' })
+  await host.submit(0, { kind: 'broken' })
   expect(listed()).toEqual([[], []])
 })
 
@@ -158,7 +158,7 @@ test('reloads a state machine that throws during startup', async () => {
   environment.advance(1_000)
   await nextTurn()
   expect(instances.map(({ hasServed }) => hasServed)).toEqual([false, true])
-  expect(await host.submitToPartition(0, ADD)).toEqual({ sum: 1 })
+  expect(await host.submit(0, ADD)).toEqual({ sum: 1 })
 })
 
 test('ensureTopic waits at most one second', async () => {

@@ -181,30 +181,22 @@ export class MachineHost<
     return partition === null ? null : (this.#supervisors.get(partition)?.processor ?? null)
   }
 
-  /** Submits a command to the state machine that owns `key`. */
-  submit(key: Route, command: Command, caller: Caller<Command> | null = null): Promise<Reply | Rejected> {
-    return this.submitToPartition(this.partitionOf(key), command, caller)
-  }
-
   /**
-   * Submits a command to a partition's state machine, forwarding it to the leader if the topic supports
-   * forwarding.
+   * Submits a command to the state machine that owns `key`, forwarding it to the leader if the topic supports
+   * forwarding. Null is the partition of any key while the topic does not exist.
    */
-  submitToPartition(
-    partition: number | null,
+  submit(
+    key: Route | null,
     command: Command,
     caller: Caller<Command> | null = null,
   ): Promise<Reply | Rejected> {
+    const partition = typeof key === 'string' ? this.partitionOf(key) : key
     return this.processorOf(partition)?.submit(command, caller) ?? this.forward(partition, { command })
   }
 
   /** Runs a linearizable read on the state machine that owns `key`. */
   query(key: Route, query: Query): Promise<Reply | Rejected> {
-    return this.queryPartition(this.partitionOf(key), query)
-  }
-
-  /** Runs a linearizable read on a partition's state machine. */
-  queryPartition(partition: number | null, query: Query): Promise<Reply | Rejected> {
+    const partition = typeof key === 'string' ? this.partitionOf(key) : key
     return this.processorOf(partition)?.query(query) ?? this.forward(partition, { query })
   }
 

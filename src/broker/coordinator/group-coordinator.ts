@@ -275,7 +275,7 @@ export class GroupCoordinator {
   #deleteOffsets(partition: number, topics: DeletedTopics, untilMs = Number.POSITIVE_INFINITY): void {
     const environment = this.#environment
     const firstAttemptMs = Math.min(untilMs, environment.wallMs())
-    void this.host.submitToPartition(partition, { kind: 'topics-deleted', topics, untilMs }).then((reply) => {
+    void this.host.submit(partition, { kind: 'topics-deleted', topics, untilMs }).then((reply) => {
       const isRejected = 'rejected' in reply
       if (isRejected ? reply.rejected === 'not-leader' : reply.kind === 'topics-deleted' && reply.isDone)
         return
@@ -296,7 +296,7 @@ export class GroupCoordinator {
     const idsByPartition = new Map<number | null, string[]>()
     const requests: Promise<void>[] = []
     const submitBatch = async (partition: number | null, ids: readonly string[]): Promise<void> => {
-      const reply = await this.host.submitToPartition(partition, { kind, groupIds: ids })
+      const reply = await this.host.submit(partition, { kind, groupIds: ids })
       if ('rejected' in reply) for (const groupId of ids) results.set(groupId, reply)
       else for (const result of (reply as Reply).groups) results.set(result.groupId, result)
     }

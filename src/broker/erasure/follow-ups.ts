@@ -227,7 +227,7 @@ export class FollowUps {
     const before = outputBuffer()
     const erased = this.#matchersOf(id)?.erased
     // The first query proves that the state is loaded, and the second that it is committed.
-    const isServing = async () => !isRejected(await partitions!.queryPartition(index, { kind: 'ping' }))
+    const isServing = async () => !isRejected(await partitions!.query(index, { kind: 'ping' }))
     if (before === undefined || erased === undefined || !(await isServing())) return false
     return (
       !before.some((record) => erased.isServiceCopy(record)) &&

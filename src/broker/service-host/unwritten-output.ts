@@ -44,7 +44,7 @@ async function describeOutput(
   index: number,
   { metadata, environment }: Dependencies,
 ): Promise<string[]> {
-  const request = partitions.submitToPartition(index, { kind: 'commit-progress' })
+  const request = partitions.submit(index, { kind: 'commit-progress' })
   const reply = (await withTimeout(environment, REQUEST_MS_MAX, request, null)) as Partial<OutputReply> | null
   if (reply?.pendingTargets === undefined) return ['is unavailable, still loading or on an older broker']
   // A fenced service does not create its internal topics, and a link would not copy them.

@@ -179,29 +179,9 @@ export interface PortalApi {
  * Idempotency-Key and fencing token are always enforced.
  */
 export interface RoutePort<Command, Reply, Query = never>
-  extends Pick<
+  extends Omit<
     ServicePort<Command, Reply, Query>,
-    | 'authorize'
-    | 'hasDenyRule'
-    | 'credentialIdOf'
-    | 'query'
-    | 'share'
-    | 'isUnused'
-    | 'isIsolated'
-    | 'partitionCount'
-    | 'allPartitions'
-    | 'partitionOf'
-    | 'sourceTopics'
-    | 'environment'
-    | 'sender'
-    | 'keyring'
-    | 'validateRecord'
-    | 'featureLevel'
-    | 'valueBytesMax'
-    | 'portalUrl'
-    | 'peerOf'
-    | 'links'
-    | 'redriveProgress'
+    'attach' | 'submit' | 'relay' | 'queueOf' | 'forwardedCount' | 'aclVersion' | 'isLeaderFor' | 'cacheBytes'
   > {
   /**
    * Submits a command to the state machine that owns `key` (see `ServicePort.submit`). A request may submit
@@ -302,6 +282,8 @@ export async function prepareErasure(service: BuiltInService): Promise<boolean> 
   return !(await Promise.all(port.allPartitions.map((at) => port.submit(at, command)))).some(isRejected)
 }
 
+const NO_ENDPOINTS = { methods: [], commands: [], infoSources: [], portals: [], rowKinds: [], links: null }
+
 function createService<Command, Event, Reply, Query>(
   manifest: HostingManifest,
   codeOrLoader:
@@ -323,13 +305,9 @@ function createService<Command, Event, Reply, Query>(
     const forwardedCount = () => port.forwardedCount
     const allRoutes = [...routes, ...(code().routes?.(port) ?? [])]
     return {
+      ...NO_ENDPOINTS,
+      ...endpoints,
       routes: allRoutes.map((route) => ({ isIdempotent: true, forwardedCount, ...route })),
-      methods: endpoints.methods ?? [],
-      commands: endpoints.commands ?? [],
-      infoSources: endpoints.infoSources ?? [],
-      portals: endpoints.portals ?? [],
-      rowKinds: endpoints.rowKinds ?? [],
-      links: endpoints.links ?? null,
     }
   }
   const createDigest: DigestFactory = (...args) => code().sources!.createDigest(...args)

@@ -91,6 +91,14 @@ const problem = defineProblems({ 'not-ready': { status: 503, title: 'Service una
  * service starts and after it stops, requests are rejected as 'loading' or 'not-leader'.
  */
 export class ServicePort<Command, Reply, Query = never> {
+  /** The broker's clock, timers and randomness, for endpoints that have their own state. Null before the service starts. */
+  environment: Environment | null = null
+  /** The topics that the service consumes, or null before the service starts. */
+  sourceTopics: SourceTopics | null = null
+  /** The client for outbound HTTP requests, or null before the service starts. */
+  sender: HttpSender | null = null
+  /** Encrypts secrets before they are submitted. It has no keys until the service is hosted. */
+  keyring = NO_KEYS
   /** The links to other clusters, and this cluster's identity. */
   links: ServiceLinks = NO_LINKS
   /** Undefined before the service starts. */
@@ -99,7 +107,6 @@ export class ServicePort<Command, Reply, Query = never> {
   forwardedCount = 0
   #partitions: ServicePartitions<Command, unknown, Reply, Query> | null = null
   #dependencies: Partial<PortDependencies<Command, Reply>> = {}
-  #sourceTopics: SourceTopics | null = null
   readonly #queues: RequestQueue[] = []
 
   /** Connects the port to the broker, and to the state machines that handle its requests from now on. */
@@ -110,7 +117,10 @@ export class ServicePort<Command, Reply, Query = never> {
     const { sourceTopics, access } = dependencies
     this.#dependencies = dependencies
     this.#partitions = partitions
-    this.#sourceTopics = sourceTopics && access ? authorizedTopics(sourceTopics, access) : null
+    this.environment = dependencies.environment ?? null
+    this.sender = dependencies.sender ?? null
+    this.keyring = dependencies.keyring ?? NO_KEYS
+    this.sourceTopics = sourceTopics && access ? authorizedTopics(sourceTopics, access) : null
     this.links = dependencies.links ?? NO_LINKS
     this.redriveProgress = dependencies.redriveProgress
   }
@@ -300,37 +310,14 @@ export class ServicePort<Command, Reply, Query = never> {
     return partitionOfKey(key, this.partitionCount)
   }
 
-  /** The topics that the service consumes, or null before the service starts. */
-  get sourceTopics(): SourceTopics | null {
-    return this.#sourceTopics
-  }
-
   /** Returns true if this broker leads the partition that owns `key`. */
   isLeaderFor(key: Route): boolean {
     return this.#partitions?.isLeaderFor(key) ?? false
   }
 
-  /**
-   * The broker's clock, timers and randomness, for endpoints that have their own state. Null before the
-   * service starts.
-   */
-  get environment(): Environment | null {
-    return this.#dependencies.environment ?? null
-  }
-
   /** The memory that the service may use for a cache on this broker. Unlimited before the service starts. */
   get cacheBytes(): number {
     return this.#dependencies.budget?.cacheBytes ?? Number.POSITIVE_INFINITY
-  }
-
-  /** The client for outbound HTTP requests, or null before the service starts. */
-  get sender(): HttpSender | null {
-    return this.#dependencies.sender ?? null
-  }
-
-  /** Encrypts secrets before they are submitted. It has no keys until the service is hosted. */
-  get keyring(): Keyring {
-    return this.#dependencies.keyring ?? NO_KEYS
   }
 
   /**

@@ -37,12 +37,12 @@ export class InputClient implements SourceConsumers {
   }
 
   async positionOf(partition: number, source: PartitionId): Promise<SourcePosition | null | Rejected> {
-    const reply = await this.#host.queryPartition(partition, { kind: 'position', source })
+    const reply = await this.#host.query(partition, { kind: 'position', source })
     return isRejected(reply) ? reply : (reply as PositionReply).position
   }
 
   async consume(partition: number, slice: SourceSlice): Promise<ConsumeResult | Rejected> {
-    const reply = await this.#host.submitToPartition(partition, { kind: 'consume', slice })
+    const reply = await this.#host.submit(partition, { kind: 'consume', slice })
     if (isRejected(reply)) return reply
     const { position, isTooCoarse } = reply as PositionReply
     return isTooCoarse === true ? 'too-coarse' : position
@@ -54,7 +54,7 @@ export class InputClient implements SourceConsumers {
    */
   async storeLimit(limit: SourceLimit): Promise<boolean> {
     const partition = limit.source.partition % this.partitionCount
-    return !isRejected(await this.#host.submitToPartition(partition, { kind: 'limit', ...limit }))
+    return !isRejected(await this.#host.submit(partition, { kind: 'limit', ...limit }))
   }
 
   /**
@@ -62,7 +62,7 @@ export class InputClient implements SourceConsumers {
    * to null if the state machine is unavailable.
    */
   async isDrained(source: PartitionId): Promise<boolean | null> {
-    const reply = await this.#host.queryPartition(source.partition % this.partitionCount, {
+    const reply = await this.#host.query(source.partition % this.partitionCount, {
       kind: 'limits',
       source,
     })
@@ -84,7 +84,7 @@ export class InputClient implements SourceConsumers {
    */
   async limitsByMachine(): Promise<readonly (LimitsReply | null)[]> {
     const queries = Array.from({ length: this.partitionCount }, (_, partition) =>
-      this.#host.queryPartition(partition, { kind: 'limits' }),
+      this.#host.query(partition, { kind: 'limits' }),
     )
     return (await Promise.all(queries)).map((reply) => (isLimitsReply(reply) ? reply : null))
   }
@@ -111,7 +111,7 @@ export class InputClient implements SourceConsumers {
 
   async #neededFrom(partition: number | null, start: SourceStart): Promise<number | null> {
     for (;;) {
-      const reply = await this.#host.submitToPartition(partition, { kind: 'source-start', ...start })
+      const reply = await this.#host.submit(partition, { kind: 'source-start', ...start })
       if (isRejected(reply)) return null
       const { neededFrom, isPartial = false } = reply as RetentionReply
       if (!isPartial) return neededFrom
