@@ -7,8 +7,8 @@ export interface Batching {
   /** A batch ends with the request that reaches this size. The service chooses the unit. */
   readonly sizeMax: number
   /**
-   * If true, one batch is in flight, and the requests that arrive meanwhile share the next commit. Otherwise, the
-   * service must use `share`, and each lane is sent separately, in the event loop iteration of its requests.
+   * If true, one batch is in flight, and the requests that arrive meanwhile share the next commit. Otherwise,
+   * each lane is sent separately, in the event loop iteration of its requests.
    */
   readonly isSerial: boolean
 }
@@ -55,10 +55,9 @@ export interface BatchSender<Request, Reply, Origin = RequestOrigin> {
 }
 
 /** A command that several requests of one user share, whichever connections they come from. */
-export interface SharedCommand<Request, Reply> {
+export interface SharedCommand<Request, Reply> extends RequestOrigin {
   /** Requests with the same name share the command. It must differ between users. */
   readonly name: string
-  readonly user: string
   /** Decides when the command is sent, unless the queue is serial. Default: at the end of the event loop iteration. */
   readonly loop?: Pick<Environment, 'defer'> | undefined
   /** Submits the command, and resolves to one reply per request. */
@@ -72,13 +71,17 @@ interface QueuedRequest {
   readonly respond: (reply: never) => void
 }
 
-/** Requests that run, and get their replies, in order. Only `RequestQueue` changes the fields, except for `chargeTime`. */
+interface LaneOptions {
+  /** Charges the leader's time to the user's quota. Returns how long the quota suspends the user, in ms. */
+  readonly chargeTime?: (ms: number) => number
+  /** The command that the lane's requests share, if they have one. */
+  readonly command?: SharedCommand<unknown, unknown>
+}
+
+/** Requests that run, and get their replies, in order. Only `RequestQueue` changes the fields. */
 export class Lane<Request = unknown, Reply = unknown, Origin = RequestOrigin> {
   readonly sender: BatchSender<Request, Reply, Origin>
-  /** The name of the lane's `SharedCommand`, if it has one. */
-  readonly name: string | undefined
-  /** Charges the leader's time to the user's quota. Returns how long the quota suspends the user, in ms. */
-  chargeTime: ((ms: number) => number) | null = null
+  readonly options: LaneOptions
   queued: QueuedRequest[] = []
   /** The size of the requests that have no reply yet, including those in flight. */
   size = 0
@@ -91,9 +94,9 @@ export class Lane<Request = unknown, Reply = unknown, Origin = RequestOrigin> {
   /** True if the queued requests must be discarded. */
   isAbandoned = false
 
-  constructor(sender: BatchSender<Request, Reply, Origin>, name?: string) {
+  constructor(sender: BatchSender<Request, Reply, Origin>, options: LaneOptions = {}) {
     this.sender = sender
-    this.name = name
+    this.options = options
   }
 }
 
@@ -140,7 +143,7 @@ export class RequestQueue {
   /** The lanes with requests, starting with the one that has waited longest. */
   readonly #lanes = new Set<Lane>()
   /** The lanes of `share` that have requests, by the name of their command. */
-  readonly #shared = new Map<string, { readonly lane: Lane; readonly origin: RequestOrigin }>()
+  readonly #shared = new Map<string, Lane>()
   /** When each user with requests was last served, as a value of `#turnCount`. */
   readonly #lastTurns = new Map<string, number>()
   /** The users whose expensive lanes wait, because of a quota or for their turn on the leader. */
@@ -171,13 +174,12 @@ export class RequestQueue {
     size: number,
     respond: (reply: Reply) => void,
   ): void {
-    this.#push(lane, { origin, request, size, respond })
-    this.#schedule()
-  }
-
-  #push(lane: Lane, entry: QueuedRequest): void {
-    if (lane.queued.push(entry) === 1) this.#lanes.add(lane)
-    lane.size += entry.size
+    const count = lane.queued.push({ origin, request, size, respond })
+    lane.size += size
+    if (count === 1) this.#lanes.add(lane)
+    if (this.#batching.isSerial) this.#schedule()
+    else if (count >= this.#batching.countMax) this.#flush(lane)
+    else if (count === 1) (lane.options.command?.loop ?? this.#environment).defer(() => this.#flush(lane))
   }
 
   /** Adds a request to the lane of its command. `size` must be a positive integer. Rejects if `command.send` does. */
@@ -186,14 +188,8 @@ export class RequestQueue {
     request: Request,
     size: number,
   ): Promise<Reply> {
-    const { lane, origin } = this.#shared.get(command.name) ?? this.#openShared(command)
-    return new Promise((respond) => {
-      this.#push(lane, { origin, request, size, respond })
-      const { loop = this.#environment } = command
-      if (this.#batching.isSerial) this.#schedule()
-      else if (lane.queued.length >= this.#batching.countMax) this.#flush(lane)
-      else if (lane.queued.length === 1) loop.defer(() => this.#flush(lane))
-    })
+    const lane = this.#shared.get(command.name) ?? this.#openShared(command)
+    return new Promise((respond) => this.add(lane, lane.options.command!, request, size, respond as never))
   }
 
   /** Sends only one lane, because the work is charged to the user whose time slice is running. */
@@ -201,15 +197,15 @@ export class RequestQueue {
     while (lane.queued.length > 0) this.#send(this.#select([lane]), () => {})
   }
 
-  #openShared(command: SharedCommand<unknown, unknown>) {
+  #openShared(command: SharedCommand<unknown, unknown>): Lane {
     const send = ([turn]: readonly Turn<unknown>[]) =>
       command.send(turn!.requests).then(
         (replies) => ({ replies: [replies] }),
         (error) => ({ replies: [turn!.requests.map(() => Promise.reject(error))] }),
       )
-    const shared = { lane: new Lane({ send }, command.name), origin: { user: command.user } }
-    this.#shared.set(command.name, shared)
-    return shared
+    const lane = new Lane({ send }, { command })
+    this.#shared.set(command.name, lane)
+    return lane
   }
 
   /** Holds back a lane's queued requests, or releases them. */
@@ -391,7 +387,7 @@ export class RequestQueue {
       const { length } = replies[index]!
       const { lane, origin } = turns[index]!
       const turnWork = work[index] ?? 0
-      if (lane.chargeTime !== null) this.#hold(origin.user, lane.chargeTime(turnWork / 1_000))
+      this.#hold(origin.user, lane.options.chargeTime?.(turnWork / 1_000) ?? 0)
       if (length === 0) continue
       lane.isDeferred = false
       lane.isExpensive = turnWork >= Math.max(EXPENSIVE_TURN_WORK, length * EXPENSIVE_REQUEST_WORK)
@@ -435,7 +431,7 @@ export class RequestQueue {
       lane.size -= entries[index]!.size
       entries[index]!.respond(replies[index] as never)
     }
-    if (lane.name !== undefined && lane.size === 0) this.#shared.delete(lane.name)
+    if (lane.options.command && lane.size === 0) this.#shared.delete(lane.options.command.name)
   }
 
   /** Holds back the expensive lanes of a user. */

@@ -141,6 +141,32 @@ it('narrows KEYS to a prefix only if its cost cannot reveal hidden keys', async 
   search.mockRestore()
 })
 
+it('checks a transaction and a blocking command once on the leader, unless the ACLs have changed', async () => {
+  const rule = { principal: 'User:alice', operation: 'all', type: 'key', name: 'once' }
+  await api.call('POST', '/v1/access/rules', { rules: [rule] })
+  const leaderCheck = vi.spyOn(RequestRunner.prototype, 'denial')
+  onTestFinished(() => void vi.restoreAllMocks())
+  const counts: number[] = []
+  for (const redis of connectToEach('alice')) {
+    await vi.waitFor(() => redis.del('once'), WAIT)
+    leaderCheck.mockClear()
+    await redis.multi().rpush('once', 'a').exec()
+    expect(await redis.blpop('once', 1)).toEqual(['once', 'a'])
+    counts.push(leaderCheck.mock.calls.length)
+  }
+  expect(counts.toSorted()).toEqual([0, 4])
+  const [queued, blocked, probe] = [0, 1, 2].map(() => connectToEach('alice')[counts.indexOf(0)]!)
+  await queued!.call('MULTI')
+  expect(await queued!.call('RPUSH', 'once', 'b')).toBe('QUEUED')
+  const popped = blocked!.blpop('once', 0).catch(String)
+  await expect.poll(() => probe!.info('clients'), WAIT).toContain('blocked_clients:1')
+  await api.call('POST', '/v1/access/rules', { rules: [{ ...rule, permission: 'deny' }] })
+  await expect.poll(() => probe!.llen('once').catch(String), WAIT).toContain('NOPERM')
+  await expect(queued!.call('EXEC')).rejects.toThrow(/^EXECABORT.*NOPERM/)
+  await api.redis().rpush('once', 'c')
+  expect(await popped).toContain('NOPERM')
+})
+
 it('checks a command once on the leader, and again if the ACLs changed while it waited', async () => {
   const leaderCheck = vi.spyOn(RequestRunner.prototype, 'denial')
   onTestFinished(() => void vi.restoreAllMocks())

@@ -71,9 +71,7 @@ export class FakeKeyspaceCluster {
         isUnused: async () => this.isUnused,
         query: async () => ({ rejected: 'unavailable' }),
         submit: async (_key, command) =>
-          command.kind === 'lease-poll'
-            ? this.#poll(command)
-            : (this.faults.shift()?.(command) ?? this.#forward(command)),
+          command.kind === 'lease-poll' ? this.#poll(command) : this.#forward(command),
       },
     )
   }
@@ -111,10 +109,11 @@ export class FakeKeyspaceCluster {
     return this.#decide({ kind: 'command', command }, requestId)
   }
 
-  /** Delivers a command in its compact form, as the runtime does. */
-  #forward(command: KeyspaceCommand): KeyspaceReply {
+  /** Passes a command and its reply through their compact form, as the runtime does. */
+  async #forward(plain: KeyspaceCommand): Promise<KeyspaceReply> {
     const { packCommand, unpackCommand, packReply, unpackReply } = COMPACT_BATCHES
-    const reply = this.deliver(unpackCommand(packCommand(command, this.featureLevel)))
+    const command = unpackCommand(packCommand(plain, this.featureLevel))
+    const reply = await (this.faults.shift()?.(command) ?? this.deliver(command))
     return unpackReply(packReply(reply, this.featureLevel))
   }
 
@@ -131,11 +130,18 @@ export class FakeKeyspaceCluster {
 
   /** Returns a client. Its replies are RESP with spaces in place of line breaks. */
   connect(principal = ANONYMOUS, router = this.#router, isResp3 = false) {
-    const connection = router.connect()
-    connection.identify(principal, '127.0.0.1', isResp3, 0)
+    const login = { principal, clientHost: '127.0.0.1' }
+    const peer = {
+      login,
+      protocol: isResp3 ? 3 : 2,
+      database: 0,
+      chargeTime: (_ms: number): number => 0,
+    } as const
+    const connection = router.connect(peer)
     const reply = async (submit: (respond: (encoded: string) => void) => void) =>
       (await new Promise(submit)).replaceAll('\r\n', ' ').trim()
     return {
+      peer,
       connection,
       send: (line: string, ...args: string[]) =>
         reply((respond) => connection.command([...line.split(' '), ...args], respond)),

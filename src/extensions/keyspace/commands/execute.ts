@@ -7,7 +7,9 @@ const WORK_PER_ITEM = 1 / 8
 const WORK_PER_BYTE = 1 / 1024
 /** A status or error is searched for line breaks. */
 const WORK_PER_LINE_BYTE = 1 / 64
-const NO_DENIALS = { denial: () => undefined }
+
+/** Limits `checkAccess` to the checks that need no ACLs. */
+export const NO_DENIALS = { denial: () => undefined }
 
 /**
  * Checks the arity and the ACLs of a command, and runs it. A command that returns an error has changed nothing.

@@ -28,7 +28,7 @@ function keyspaceCommands(
   const byName = new Map(table.map((command) => [command.name.toUpperCase(), command]))
   const limits = () => sizeLimitsOf(port.valueBytesMax, port.featureLevel)
   const sessionOf: SessionOf = (peer) => {
-    peer.session ??= new KeyspaceSession(peer, router.connect(), hubs, byName, limits)
+    peer.session ??= new KeyspaceSession(peer, router.connect(peer), hubs, byName, limits)
     return peer.session as KeyspaceSession
   }
   return [

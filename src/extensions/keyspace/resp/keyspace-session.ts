@@ -59,7 +59,6 @@ export class KeyspaceSession implements RespSession {
     this.#peer = peer
     this.#connection = connection
     this.#commands = commands
-    connection.chargeTo((ms) => peer.chargeTime(ms))
   }
 
   get isListening(): boolean {
@@ -71,14 +70,15 @@ export class KeyspaceSession implements RespSession {
     const denial = this.#checkAccess(command, args)
     if (denial !== null) return denial
     const respond = this.#peer.replyLater()
-    if (command.isBlocking) this.#peer.holdInput(this.#identified().block(args, respond))
-    else this.#identified().command(args, respond)
+    if (command.isBlocking) this.#peer.holdInput(this.#connection.block(args, respond))
+    else this.#connection.command(args, respond)
     return undefined
   }
 
   multi(): Reply {
     if (this.#transaction !== null) return respError('ERR MULTI calls can not be nested')
     this.#transaction = { commands: [], bytes: 0, hasFailed: false }
+    this.#connection.begin()
     return OK
   }
 
@@ -100,7 +100,7 @@ export class KeyspaceSession implements RespSession {
 
   watch(call: RespCall): ErrorReply | undefined {
     if (this.#transaction !== null) return respError('ERR WATCH inside MULTI is not allowed')
-    this.#identified().watch(wordsOf(call), this.#peer.replyLater())
+    this.#connection.watch(wordsOf(call), this.#peer.replyLater())
     return undefined
   }
 
@@ -151,7 +151,7 @@ export class KeyspaceSession implements RespSession {
       .findLast((each) => typeof each === 'number')
     // A queued SELECT takes effect only if the transaction runs, so later commands need its outcome.
     if (database !== undefined) peer.holdInput()
-    this.#identified().exec(commands, (encoded) => {
+    this.#connection.exec(commands, (encoded) => {
       if (database !== undefined && /^\*\d/.test(encoded)) peer.database = database
       respond(encoded)
     })
@@ -189,10 +189,7 @@ export class KeyspaceSession implements RespSession {
 
   /** Audits the command, and fails MULTI early as in Redis. See `Pipeline.aclVersion` for when the leader checks again. */
   #checkAccess(command: Command<never>, args: Args): ErrorReply | null {
-    return this.#peer.login.isUnrestricted ? null : this.#authorize(command, args)
-  }
-
-  #authorize(command: Command<never>, args: Args): ErrorReply | null {
+    if (this.#peer.login.isUnrestricted) return null
     let error: ErrorReply | null = null
     checkAccess(command, args.slice(0, CHECKED_ARGUMENTS_MAX), {
       denial: (operation, type, name) => {
@@ -209,12 +206,6 @@ export class KeyspaceSession implements RespSession {
     this.#peer.release(this.#transaction?.bytes ?? 0)
     this.#transaction = null
     this.#connection.unwatch()
-  }
-
-  #identified(): RouterConnection {
-    const { login, protocol, database } = this.#peer
-    this.#connection.identify(login.principal, login.clientHost, protocol === 3, database)
-    return this.#connection
   }
 }
 

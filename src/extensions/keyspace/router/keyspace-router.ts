@@ -3,12 +3,7 @@ import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { ANONYMOUS } from '../../../model/security/access-control.ts'
 import { ALLOW_ALL_CHECK } from '../../../model/security/permissions.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
-import {
-  type BatchOutcome,
-  type BatchSender,
-  Lane,
-  type Turn,
-} from '../../../state-machine/service/request-queue.ts'
+import { type BatchOutcome, Lane, type Turn } from '../../../state-machine/service/request-queue.ts'
 import { rejectionMessages } from '../../../state-machine/service/requests/rejection-messages.ts'
 import { BlockedClients } from '../blocking/blocked-clients.ts'
 import {
@@ -21,7 +16,7 @@ import {
   type Request,
 } from '../state/keyspace-command.ts'
 import { readEmptyKeyspace } from '../state/read-empty-keyspace.ts'
-import { type Identity, RouterConnection } from './router-connection.ts'
+import { type Client, type Identity, type Router, RouterConnection } from './router-connection.ts'
 import { ScriptSources } from './script-sources.ts'
 
 /** How long a batch is retried. This covers an election and the replay of a large keyspace. */
@@ -59,15 +54,15 @@ interface Failure {
  * Sends the batches of this broker's Redis clients from the partition's queue to the keyspace's leader. A batch is
  * retried across a failover, and the leader deduplicates it.
  */
-export class KeyspaceRouter implements BatchSender<Request, ByteString, Identity> {
+export class KeyspaceRouter implements Router {
   readonly discarded = {
     closed: notRunError('the connection is closed'),
     revoked: '-NOAUTH the credentials expired or were revoked: the command was not run\r\n',
   }
-  readonly #port: KeyspacePort
-  readonly #scripts = new ScriptSources()
+  readonly port: KeyspacePort
+  readonly scripts = new ScriptSources()
   /** Created for the first connection, because the port has no environment before the service starts. */
-  #blocked: BlockedClients | null = null
+  blocked!: BlockedClients
   #sender = ''
   #sequence = 0
   #watchCount = 0
@@ -78,29 +73,26 @@ export class KeyspaceRouter implements BatchSender<Request, ByteString, Identity
   #scriptLoads: Pipeline[] = []
 
   constructor(port: KeyspacePort) {
-    this.#port = port
+    this.port = port
+  }
+
+  connect(client: Client): RouterConnection {
+    if (this.#sender === '') {
+      this.#sender = this.port.environment!.randomBytes(9).toString('base64url')
+      this.blocked = new BlockedClients(this.port, this.#sender, (request, respond) =>
+        this.port.queueOf(0).add(new Lane(this), BROKER_IDENTITY, request, 0, respond),
+      )
+    }
+    return new RouterConnection(this, client)
   }
 
   /** The number of this broker's clients that wait in a blocking command. */
   get blockedCount(): number {
-    return this.#blocked?.count ?? 0
+    return this.#sender === '' ? 0 : this.blocked.count
   }
 
-  connect(): RouterConnection {
-    const queue = this.#port.queueOf(0)
-    if (this.#blocked === null) {
-      this.#sender = this.#port.environment!.randomBytes(9).toString('base64url')
-      this.#blocked = new BlockedClients(this.#port, this.#sender, (request, respond) =>
-        queue.add(new Lane(this), BROKER_IDENTITY, request, 0, respond),
-      )
-    }
-    return new RouterConnection(
-      this.#port,
-      this,
-      this.#scripts,
-      this.#blocked,
-      () => `${this.#sender} ${this.#watchCount++}`,
-    )
+  newWatchId(): string {
+    return `${this.#sender} ${this.#watchCount++}`
   }
 
   async send(turns: readonly Turn<Request, Identity>[]): Promise<BatchOutcome<ByteString>> {
@@ -132,7 +124,7 @@ export class KeyspaceRouter implements BatchSender<Request, ByteString, Identity
 
   /** Serves reads without creating the keyspace's topic, if it does not exist and no ACLs must be checked. */
   async #readUnused(pipelines: readonly Pipeline[]): Promise<BatchResult | null> {
-    const port = this.#port
+    const port = this.port
     const hasAuthorizer = port.authorize(ANONYMOUS_REQUEST, []) !== undefined
     const result =
       !hasAuthorizer && (await port.isUnused()) ? readEmptyKeyspace(pipelines, port.environment!) : null
@@ -141,11 +133,11 @@ export class KeyspaceRouter implements BatchSender<Request, ByteString, Identity
   }
 
   async #send(pipelines: readonly Pipeline[]): Promise<BatchResult | Failure> {
-    const port = this.#port
+    const port = this.port
     const environment = port.environment!
     const deadlineMs = environment.monotonicMs() + HOLD_MS
     const sequence = ++this.#sequence
-    const leaderId = this.#scripts.isEmpty ? null : this.#leaderId
+    const leaderId = this.scripts.isEmpty ? null : this.#leaderId
     // An attempt that times out stays in this list.
     const attempts: Promise<KeyspaceReply>[] = []
     for (;;) {
@@ -178,7 +170,7 @@ export class KeyspaceRouter implements BatchSender<Request, ByteString, Identity
           result = await withTimeout(environment, HOLD_MS, attempt, TIMED_OUT)
       if (isRejected(result) || result.kind !== 'batch')
         return { kind: 'failure', reason: "the reply of the keyspace's leader was lost", isOutage: false }
-      if (result.leaderId !== this.#leaderId) this.#scriptLoads = this.#scripts.loads()
+      if (result.leaderId !== this.#leaderId) this.#scriptLoads = this.scripts.loads()
       else if (result.replies.every(({ length }) => length === 0)) await sleep(environment, NO_PROGRESS_MS)
       this.#leaderId = result.leaderId
       return result

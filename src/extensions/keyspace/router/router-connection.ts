@@ -1,4 +1,5 @@
 import { sumBy } from '../../../base/collections.ts'
+import type { RespPeer } from '../../../endpoint/resp-command.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import type { Principal } from '../../../model/security/access-control.ts'
 import type { Owner } from '../../../model/security/owner.ts'
@@ -28,97 +29,100 @@ export interface Identity extends RequestOrigin {
   aclVersion?: number | undefined
 }
 
+/** The state of a connection that its requests depend on. It can change between them. */
+export interface Client extends Pick<RespPeer, 'protocol' | 'database' | 'chargeTime'> {
+  readonly login: Pick<RespPeer['login'], 'principal' | 'clientHost'>
+}
+
+/** What the connections of a broker share. */
+export interface Router extends BatchSender<Request, ByteString, Identity> {
+  readonly port: KeyspacePort
+  readonly scripts: ScriptSources
+  readonly blocked: BlockedClients
+  newWatchId(): string
+}
+
 /** One client connection's access to the keyspace. Requests run, and get their replies, in order. */
 export class RouterConnection {
-  readonly #port: KeyspacePort
+  readonly #router: Router
+  readonly #client: Client
   readonly #queue: RequestQueue
-  readonly #scripts: ScriptSources
-  readonly #blocked: BlockedClients
-  readonly #uniqueId: () => string
   readonly #lane: Lane<Request, ByteString, Identity>
   #principal: Principal | null = null
   #identity: Identity | null = null
   #watch: WatchToken | null = null
 
-  constructor(
-    port: KeyspacePort,
-    sender: BatchSender<Request, ByteString, Identity>,
-    scripts: ScriptSources,
-    blocked: BlockedClients,
-    uniqueId: () => string,
-  ) {
-    this.#blocked = blocked
-    this.#scripts = scripts
-    this.#port = port
-    this.#queue = port.queueOf(0)
-    this.#lane = new Lane(sender)
-    this.#uniqueId = uniqueId
+  constructor(router: Router, client: Client) {
+    this.#router = router
+    this.#client = client
+    this.#queue = router.port.queueOf(0)
+    this.#lane = new Lane(router, { chargeTime: (ms) => client.chargeTime(ms) })
   }
 
-  /** Sets the user, protocol and database of the requests that follow. Required before the first request. */
-  identify(principal: Principal, clientHost: string, isResp3: boolean, database: number): void {
+  /** Starts a request, such as a transaction, whose permissions the caller checks from now on. */
+  begin(): Identity {
+    const identity = this.#identify()
+    if (this.#lane.size === 0) identity.aclVersion = this.#router.port.aclVersion
+    return identity
+  }
+
+  /** Returns the same object while the client keeps its user, protocol and database. */
+  #identify(): Identity {
+    const { login, protocol, database } = this.#client
+    const { principal } = login
+    const isResp3 = protocol === 3
     const previous = this.#identity!
     if (principal === this.#principal && isResp3 === previous.isResp3 && database === previous.database)
-      return
-    const caller = callerOf(principal, clientHost)
+      return previous
+    const caller = callerOf(principal, login.clientHost)
     const size = sumBy(caller.scope ?? [], ({ name }) => name.length + ITEM_BYTES)
     this.#principal = principal
     this.#identity = { user: caller.name, caller, database, isResp3, size, isRevoked: principal.isRevoked }
+    return this.#identity
   }
 
   /** Runs a command, whose permissions the caller has just checked. */
   command(args: Args, respond: Respond): void {
-    if (this.#lane.size === 0) this.#identity!.aclVersion = this.#port.aclVersion
-    this.#add(
-      args,
-      bytesOf(args),
-      this.#scripts.isAffectedBy(args) ? this.#recording([args], respond) : respond,
-    )
+    const identity = this.begin()
+    const isScript = this.#router.scripts.isAffectedBy(args)
+    this.#add(identity, args, bytesOf(args), isScript ? this.#recording([args], respond) : respond)
   }
 
-  /** Runs a command that may wait. Send no other request before its reply. See `BlockedClients.start`. */
+  /** Like `command`, for one that may wait. Send no other request before its reply. See `BlockedClients.start`. */
   block(args: Args, respond: Respond): (isGone: boolean) => void {
-    // The leader checks the permissions each time that the command is tried.
-    const identity = { ...this.#identity!, aclVersion: undefined }
-    const submitTo = (
-      lane: Lane<Request, ByteString, Identity>,
-      as: Identity,
-      request: Request,
-      done: Respond,
-    ) => this.#queue.add(lane, as, request, bytesOf(Array.isArray(request) ? request : args), done)
-    return this.#blocked.start(
+    const identity = { ...this.begin() }
+    // No session has checked the command that undoes a pop.
+    const unchecked = { ...identity, isRevoked: undefined, aclVersion: undefined }
+    const sizeOf = (request: Request) => bytesOf(Array.isArray(request) ? request : args)
+    return this.#router.blocked.start(
       args,
       {
-        submit: (request, done) => submitTo(this.#lane, identity, request, done),
+        submit: (request, done) => this.#add(identity, request, sizeOf(request), done),
         cleanUp: (request, done) =>
-          submitTo(new Lane(this.#lane.sender), { ...identity, isRevoked: undefined }, request, done),
+          this.#add(unchecked, request, sizeOf(request), done, new Lane(this.#router)),
       },
       respond,
     )
   }
 
-  /** Runs commands atomically, unless a watched key has changed. Ends the watch. */
+  /** Runs the commands that were checked since `begin` atomically, unless a watched key has changed. Ends the watch. */
   exec(commands: readonly Args[], respond: Respond): void {
     const watch = this.#watch
     this.#watch = null
-    this.#add({ kind: 'exec', commands, watch }, sumBy(commands, bytesOf), this.#recording(commands, respond))
+    const request = { kind: 'exec', commands, watch } as const
+    this.#add(this.#identify(), request, sumBy(commands, bytesOf), this.#recording(commands, respond))
   }
 
   /** Watches keys. If the reply is an error, the next `exec` may be aborted. */
   watch(keys: readonly ByteString[], respond: Respond): void {
-    this.#watch = { id: this.#watch?.id ?? this.#uniqueId(), count: (this.#watch?.count ?? 0) + 1 }
-    this.#add({ kind: 'watch', keys, watch: this.#watch }, bytesOf(keys), respond)
+    this.#watch = { id: this.#watch?.id ?? this.#router.newWatchId(), count: (this.#watch?.count ?? 0) + 1 }
+    this.#add(this.#identify(), { kind: 'watch', keys, watch: this.#watch }, bytesOf(keys), respond)
   }
 
   unwatch(): void {
     const watch = this.#watch
     this.#watch = null
-    if (watch !== null) this.#add({ kind: 'unwatch', watch }, ITEM_BYTES, () => {})
-  }
-
-  /** Sets the function that charges the leader's time to a quota. See `RespPeer.chargeTime`. */
-  chargeTo(chargeTime: (ms: number) => number): void {
-    this.#lane.chargeTime = chargeTime
+    if (watch !== null) this.#add(this.#identity!, { kind: 'unwatch', watch }, ITEM_BYTES, () => {})
   }
 
   /** Holds back the queued requests while the client does not read its replies. */
@@ -136,13 +140,13 @@ export class RouterConnection {
   #recording(commands: readonly Args[], respond: Respond): Respond {
     const { caller } = this.#identity!
     return (encoded) => {
-      for (const args of commands) this.#scripts.record(caller, args, encoded)
+      for (const args of commands) this.#router.scripts.record(caller, args, encoded)
       respond(encoded)
     }
   }
 
-  #add(request: Request, bytes: number, respond: Respond): void {
-    this.#queue.add(this.#lane, this.#identity!, request, bytes, respond)
+  #add(identity: Identity, request: Request, bytes: number, respond: Respond, lane = this.#lane): void {
+    this.#queue.add(lane, identity, request, bytes, respond)
   }
 }
 

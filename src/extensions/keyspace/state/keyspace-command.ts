@@ -39,7 +39,7 @@ export interface Pipeline {
   readonly isResp3: boolean
   readonly requests: readonly Request[]
   /**
-   * The version of this broker's ACLs that has allowed the pipeline's plain commands, unless they have more than
+   * The version of this broker's ACLs that has allowed the pipeline's commands, unless they have more than
    * `CHECKED_ARGUMENTS_MAX` arguments. It is not forwarded, because the sender's ACLs can be stale.
    */
   readonly aclVersion?: number | undefined

@@ -55,8 +55,7 @@ it.each([
 
 it("charges the leader's time to the quota, and holds the user's next expensive request", async () => {
   const { environment, client, run } = await setUp()
-  const chargeTime = vi.fn((ms: number) => (ms > 50 ? 5_000 : 0))
-  client.connection.chargeTo(chargeTime)
+  vi.spyOn(client.peer, 'chargeTime').mockImplementation((ms) => (ms > 50 ? 5_000 : 0))
   await run(LONG_SCRIPT)
   const startMs = environment.monotonicMs()
   await run(LONG_SCRIPT)

@@ -1,4 +1,4 @@
-import { type ByteString, NULL_ARRAY, OK, type Reply } from '../../../endpoint/resp-reply.ts'
+import { type ByteString, type ErrorReply, NULL_ARRAY, OK, type Reply } from '../../../endpoint/resp-reply.ts'
 import {
   CLUSTER_RESOURCE_NAME,
   type Operation,
@@ -11,7 +11,7 @@ import type { WaitRequest } from '../blocking/messages.ts'
 import type { Waiters } from '../blocking/waiters.ts'
 import type { Command } from '../commands/command.ts'
 import { findCommand } from '../commands/command-table.ts'
-import { checkAccess, execute, hasValidArity } from '../commands/execute.ts'
+import { checkAccess, execute, hasValidArity, NO_DENIALS } from '../commands/execute.ts'
 import { LimitError } from '../limit-error.ts'
 import { findScriptCommand, type ScriptContext } from '../lua/script-commands.ts'
 import type { Scripting } from '../lua/scripting.ts'
@@ -83,7 +83,7 @@ export class RequestRunner implements ScriptContext {
   /** Whether the running command has used the `alter` permission on the cluster. */
   #hasAlteredCluster = false
   #isAllowed: PermissionCheck = () => false
-  /** Whether the caller's session has checked its plain commands against the current ACLs. */
+  /** Whether the caller's session has checked its commands against the current ACLs. */
   #isAuthorized = false
   #checkWork = 0
   #workMax = 0
@@ -148,9 +148,7 @@ export class RequestRunner implements ScriptContext {
     store.select(this.#database)
     store.begin(this.user, this.nowMs, this)
     try {
-      const reply = encode(
-        Array.isArray(request) ? this.#execute(request, this.#isAuthorized) : this.#runCompound(request),
-      )
+      const reply = encode(Array.isArray(request) ? this.#execute(request) : this.#runCompound(request))
       store.commit()
       return reply
     } catch (error) {
@@ -268,16 +266,19 @@ export class RequestRunner implements ScriptContext {
     this.#isScriptCommand = this.#command !== plain
   }
 
-  #execute(args: Args, isAuthorized = false): Reply {
+  #isChecked(args: Args): boolean {
+    return this.#isAuthorized && args.length <= CHECKED_ARGUMENTS_MAX
+  }
+
+  #checkAccess(command: Command, args: Args): ErrorReply | undefined {
+    return checkAccess(command, args, this.#isChecked(args) ? NO_DENIALS : this)
+  }
+
+  #execute(args: Args): Reply {
     this.#state.stats.commandCount++
     this.#findCommand(args[0]!)
     this.#hasAlteredCluster = false
-    const reply = execute<ScriptContext>(
-      args,
-      this,
-      this.#command,
-      isAuthorized && args.length <= CHECKED_ARGUMENTS_MAX,
-    )
+    const reply = execute<ScriptContext>(args, this, this.#command, this.#isChecked(args))
     // The client's session audits a direct FLUSHALL, but cannot see one in a script, or what FLUSHDB needs.
     if (this.#hasAlteredCluster && this.#command!.name !== 'flushall')
       this.#audit('alter', 'cluster', '', true)
@@ -306,7 +307,7 @@ export class RequestRunner implements ScriptContext {
     const { args } = request
     // The client may have lost a permission while it waited.
     const claimed = waiters.has(request)
-      ? (checkAccess(findCommand(args[0]!)!, args, this) ?? waiters.claim(request, this))
+      ? (this.#checkAccess(findCommand(args[0]!)!, args) ?? waiters.claim(request, this))
       : undefined
     const reply = claimed ?? this.#execute(args)
     if (reply !== NULL_ARRAY && reply !== null) return reply
@@ -316,7 +317,7 @@ export class RequestRunner implements ScriptContext {
   #exec(commands: readonly Args[]): Reply {
     for (const args of commands) {
       const command = findCommand(args[0]!)
-      const denied = command && hasValidArity(command, args.length) && checkAccess(command, args, this)
+      const denied = command && hasValidArity(command, args.length) && this.#checkAccess(command, args)
       if (denied) return { error: `EXECABORT Transaction discarded because of: ${denied.error}` }
     }
     return commands.map((args) => this.#execute(args))
