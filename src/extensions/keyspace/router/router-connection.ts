@@ -34,7 +34,7 @@ export interface Client extends Pick<RespPeer, 'protocol' | 'database' | 'charge
   readonly login: Pick<RespPeer['login'], 'principal' | 'clientHost'>
 }
 
-/** What the connections of a broker share. */
+/** The state that the connections of a broker share. */
 export interface Router extends BatchSender<Request, ByteString, Identity> {
   readonly port: KeyspacePort
   readonly scripts: ScriptSources

@@ -98,6 +98,23 @@ test('stores a reply with many repeated values compactly', () => {
   expect(store.find(request, 0)).toEqual(reply)
 })
 
+test("stores a reply in the service's compact form, and returns it plain", () => {
+  const sessions = new SessionTable(limitedMemory(1_000_000).responses)
+  const form = {
+    packReply: ({ value }: { value: number }) => value,
+    unpackReply: (value: number) => ({ value }),
+  }
+  const store = new IdempotencyStore<never, { value: number }>(sessions, {}, null, form as never)
+  const request = requestOfKey('ann', { key: 'a', requestHash: 'b' })
+  store.begin(request, 1, 0)
+  const events: AdapterEvent<never>[] = []
+  store.storeReplies([{ requestId: 1, reply: { value: 7 } }], events, fakeServiceContext())
+  const event = events[0]!.internal as SessionEvent
+  sessions.apply(event)
+  expect(event.replies[0]![2]).toEqual(Buffer.from([7]))
+  expect(store.find(request, 0)).toEqual({ value: 7 })
+})
+
 test('returns the stored reply for a repeated idempotency key, also after a failover', () => {
   const first = createFixture()
   expect([first.submit('a'), first.submit('b'), first.submit('a')]).toEqual([1, 2, 1])
