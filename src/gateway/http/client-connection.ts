@@ -172,7 +172,9 @@ export abstract class ClientConnection extends Duplex {
     // A client that has ended its side gets no more responses, so input that is held back no longer matters.
     if (this.#hasEnded && !this.#canParse) {
       this.#hasEnded = false
-      this.end()
+      // The parser rejects a truncated request.
+      if (this.#input === null) this.push(null)
+      else this.end()
     } else this.schedule()
   }
 

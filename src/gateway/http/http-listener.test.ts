@@ -299,6 +299,14 @@ describe('invalid requests', () => {
     expect(response).toContain('"type":"urn:millrace:problem:bad-request"')
   })
 
+  it('rejects a request whose client ends the connection within the body', async () => {
+    const socket = connect(Number(new URL(await open()).port), '127.0.0.1')
+    socket.end(
+      'POST /echo/it HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: 9\r\n\r\n{',
+    )
+    expect(await text(socket)).toMatch(/^HTTP\/1.1 400 .*Parse Error/s)
+  })
+
   it('closes the connection after the header timeout', async () => {
     const url = await open({ headerTimeoutMs: 100 })
     expect(await exchange(url, 'GET / HTTP/1.1\r\nx: ')).toMatch(/^HTTP\/1.1 408 /)

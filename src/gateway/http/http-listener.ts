@@ -319,6 +319,7 @@ export class HttpListener implements ConnectionOwner {
 function isHandshake(exchange: Exchange): exchange is HttpExchange {
   const { route, method, headers, declaredBytes } = exchange
   if (route !== SOCKET_ROUTE || !(exchange instanceof HttpExchange)) return false
+  if (headers['sec-websocket-version'] !== '13' || headers['sec-websocket-key'] === undefined) return false
   return method === 'GET' && declaredBytes === 0 && headers['upgrade']?.toLowerCase() === 'websocket'
 }
 

@@ -68,7 +68,10 @@ export class RouteTable {
       )
     if (found.length === 0)
       return gatewayProblemResponse('not-found', `the path ${path} does not exist${hint}`)
-    const allow = found.map(({ store }) => store.method).join(', ')
+    const allow = [...this.#added]
+      .filter((route) => found.some(({ store }) => store === route))
+      .map(({ method }) => method)
+      .join(', ')
     return {
       ...gatewayProblemResponse('method-not-allowed', `${path} only supports ${allow}`),
       headers: { allow },
