@@ -1,7 +1,12 @@
 import type { Environment } from '../../base/environment.ts'
 
-/** With the queue of a checkpoint, this leaves threads of the pool to the write-ahead log, the journal and reads. */
+/** Two queues leave half of the thread pool to the write-ahead log, the journal and reads. */
 const RUNNING_MAX = 4
+/**
+ * The limit of a queue that is behind. A sync ends in a later event loop iteration, and those are long while a broker
+ * catches up, so four at a time may not keep up even on a fast disk.
+ */
+const BEHIND_RUNNING_MAX = 10
 /** A task that takes longer gives up its turn, so that a hung file does not stop the others. */
 const HUNG_MS = 1000
 
@@ -13,13 +18,16 @@ export class SyncQueue {
   readonly #environment: Environment
   readonly #onHung: () => void
   readonly #waiters = new Set<() => void>()
-  readonly #runningMax: number
+  readonly #isBehind: () => boolean
   #runningCount = 0
   #hungCount = 0
 
-  /** @param onHung called when a task has run for `HUNG_MS` */
-  constructor(environment: Environment, onHung: () => void = () => {}, runningMax = RUNNING_MAX) {
-    this.#runningMax = runningMax
+  /**
+   * @param onHung called when a task has run for `HUNG_MS`
+   * @param isBehind returns whether writes will soon have to wait for the queued tasks
+   */
+  constructor(environment: Environment, onHung: () => void = () => {}, isBehind = () => false) {
+    this.#isBehind = isBehind
     this.#environment = environment
     this.#onHung = onHung
   }
@@ -31,7 +39,7 @@ export class SyncQueue {
 
   /** Runs `task` in its turn, and returns its result. */
   async run<T>(task: () => Promise<T>): Promise<T> {
-    if (this.#runningCount < this.#runningMax) this.#runningCount++
+    if (this.#waiters.size === 0 && this.#hasTurn) this.#runningCount++
     else await new Promise<void>((resolve) => this.#waiters.add(resolve))
     let isHung = false
     const timer = this.#environment.setTimer(HUNG_MS, () => {
@@ -49,9 +57,17 @@ export class SyncQueue {
     }
   }
 
+  get #hasTurn(): boolean {
+    return this.#runningCount < (this.#isBehind() ? BEHIND_RUNNING_MAX : RUNNING_MAX)
+  }
+
   #passTurn(): void {
-    const [next] = this.#waiters
-    if (next === undefined) this.#runningCount--
-    else if (this.#waiters.delete(next)) next()
+    this.#runningCount--
+    for (const next of this.#waiters) {
+      if (!this.#hasTurn) return
+      this.#runningCount++
+      this.#waiters.delete(next)
+      next()
+    }
   }
 }
