@@ -96,10 +96,10 @@ def test_an_interrupted_move_loses_and_repeats_nothing(shop, redis, monkeypatch,
     leave_unacknowledged(old, 2)
     enqueue = Broker.enqueue
 
-    def interrupt(broker, queue, job, key):
-        is_last = job["payload"]["headers"]["id"] == last
+    def interrupt(broker, queue, jobs, key):
+        is_last = jobs[-1]["payload"]["headers"]["id"] == last
         if is_stored or not is_last:
-            enqueue(broker, queue, job, key)
+            enqueue(broker, queue, jobs, key)
         if is_last:
             raise UnavailableError("the connection was lost")
 

@@ -26,7 +26,8 @@ export async function openBullmq(url: string, name: string, cleanup: Cleanup) {
   const connection = new Redis(url, { maxRetriesPerRequest: null })
   const open = (queueName: string) => new bullmq.Queue(queueName, { connection })
   const queue = open(name)
-  const events = new bullmq.QueueEvents(name, { connection })
+  // By default it skips the events before its first read, which can start after `waitUntilReady`.
+  const events = new bullmq.QueueEvents(name, { connection, lastEventId: '0' })
   const flows = new bullmq.FlowProducer({ connection })
   const workers: bullmq.Worker[] = []
   cleanup(async () => {
