@@ -2,11 +2,6 @@ import type { Environment } from '../../base/environment.ts'
 
 /** Two queues leave half of the thread pool to the write-ahead log, the journal and reads. */
 const RUNNING_MAX = 4
-/**
- * The limit of a queue that is behind. A sync ends in a later event loop iteration, and those are long while a broker
- * catches up, so four at a time may not keep up even on a fast disk.
- */
-const BEHIND_RUNNING_MAX = 10
 /** A task that takes longer gives up its turn, so that a hung file does not stop the others. */
 const HUNG_MS = 1000
 
@@ -18,16 +13,11 @@ export class SyncQueue {
   readonly #environment: Environment
   readonly #onHung: () => void
   readonly #waiters = new Set<() => void>()
-  readonly #isBehind: () => boolean
   #runningCount = 0
   #hungCount = 0
 
-  /**
-   * @param onHung called when a task has run for `HUNG_MS`
-   * @param isBehind returns whether writes will soon have to wait for the queued tasks
-   */
-  constructor(environment: Environment, onHung: () => void = () => {}, isBehind = () => false) {
-    this.#isBehind = isBehind
+  /** @param onHung called when a task has run for `HUNG_MS` */
+  constructor(environment: Environment, onHung: () => void = () => {}) {
     this.#environment = environment
     this.#onHung = onHung
   }
@@ -39,7 +29,7 @@ export class SyncQueue {
 
   /** Runs `task` in its turn, and returns its result. */
   async run<T>(task: () => Promise<T>): Promise<T> {
-    if (this.#waiters.size === 0 && this.#hasTurn) this.#runningCount++
+    if (this.#runningCount < RUNNING_MAX) this.#runningCount++
     else await new Promise<void>((resolve) => this.#waiters.add(resolve))
     let isHung = false
     const timer = this.#environment.setTimer(HUNG_MS, () => {
@@ -57,17 +47,9 @@ export class SyncQueue {
     }
   }
 
-  get #hasTurn(): boolean {
-    return this.#runningCount < (this.#isBehind() ? BEHIND_RUNNING_MAX : RUNNING_MAX)
-  }
-
   #passTurn(): void {
-    this.#runningCount--
-    for (const next of this.#waiters) {
-      if (!this.#hasTurn) return
-      this.#runningCount++
-      this.#waiters.delete(next)
-      next()
-    }
+    const [next] = this.#waiters
+    if (next === undefined) this.#runningCount--
+    else if (this.#waiters.delete(next)) next()
   }
 }

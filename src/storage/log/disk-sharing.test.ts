@@ -73,27 +73,6 @@ it.each(['first writes', 'rolls', 'a checkpoint'])('syncs four segments at a tim
   await done
 })
 
-it('syncs ten segments at a time once the next file fills before the checkpoint ends', async () => {
-  const { environment, directory, logs, create, holdSyncs, appendToAll } = await setUp(30, {}, 16 * 4096)
-  const other = await create('other')
-  await Promise.all([appendFlushed(other), appendToAll()])
-  await appendToAll()
-  const first = holdSyncs(/\/t-.*\.log$/)
-  const done = directory.wal.purge()
-  for (let step = 0; step < logs.length; step++) {
-    await settled()
-    environment.advance(10)
-  }
-  expect(first.paths).toHaveLength(4)
-  for (let count = 0; count < 10; count++) await appendFlushed(other)
-  const next = holdSyncs(/\/t-.*\.log$/)
-  first.release()
-  await settled()
-  expect(next.paths).toHaveLength(10)
-  next.release()
-  await advanceUntilSettled(environment, done)
-})
-
 it('spreads the rolls of logs that reach segment.ms together, and delays none', async () => {
   const { logs, appendToAll } = await setUp(100, { segmentMs: 600_000 })
   const rolledCounts = []
@@ -216,14 +195,13 @@ function slowDown({ disk, environment }: Awaited<ReturnType<typeof setUp>>) {
 it.each(['their first syncs', 'a checkpoint'])(
   'does not take logs that wait in line for %s for a hung disk',
   async (work) => {
-    const opened = await setUp(100, {}, 100 * 4096)
+    const opened = await setUp(100, {}, 4 * 4096)
     const { directory, logs, appendToAll, holdSyncs } = opened
-    // A log's first write bypasses the WAL, and the checkpoint must cover all logs.
-    if (work === 'a checkpoint') await appendToAll().then(() => appendToAll())
+    if (work === 'a checkpoint') await appendToAll()
     const run = slowDown(opened)
     await run(6000, (elapsedMs) => {
       expect(directory.health.isSlow).toBe(false)
-      if (elapsedMs < 1000) for (const log of logs) append(log, { valueBytes: 900 })
+      if (elapsedMs < 1000) for (const log of logs) append(log)
     })
     expect(logs.some((log) => log.durableEndOffset < log.endOffset)).toBe(true)
     holdSyncs(/./)

@@ -25,8 +25,6 @@ const FILE_DISK_SHARE_MAX = 1 / 200
 const LOGS_PER_FILE_UNIT = 128
 /** The time between the syncs of a checkpoint that is on schedule. It leaves most of the disk's IOPS to the rounds. */
 const CHECKPOINT_PAUSE_MS = 10
-/** A checkpoint is behind if it still has syncs queued when the next file is this full. */
-const BEHIND_FILL_RATIO = 0.5
 /** A checkpoint speeds up to finish within this time, or before the current file is full. */
 const CHECKPOINT_MS_MAX = 12_000
 /** The age of the oldest record at which a purge starts. With the checkpoint before it, it ends within 60 s. */
@@ -173,11 +171,7 @@ export class WriteAheadLog {
     this.#directory = directory
     this.#fileSlots = fileSlots
     this.#limits = limits
-    this.#checkpointQueue = new SyncQueue(
-      context.environment,
-      () => this.#wakeDelayed(),
-      () => this.#fillRatio >= BEHIND_FILL_RATIO,
-    )
+    this.#checkpointQueue = new SyncQueue(context.environment, () => this.#wakeDelayed())
     this.#checkTask = new PeriodicTask(context.environment, CHECK_INTERVAL_MS, () => {
       this.#stopIfIdle()
       return this.#replaceIfLost()
