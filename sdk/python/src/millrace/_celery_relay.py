@@ -81,6 +81,7 @@ class _Relay(AsyncRunner):
         self, settings: JsonObject, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
         super().__init__(Transport(settings["urls"], settings["options"]), stop_timeout=0)
+        self._transport.uses_socket = True
         self._duration: float = settings["lease"]
         self._reader, self._writer = reader, writer
         self._events: list[bytes] = []
