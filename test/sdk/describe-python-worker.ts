@@ -48,23 +48,29 @@ async function start({ onTestFinished }: TestContext, ...args: string[]) {
 
 /** Tests the child processes of `millrace-worker`, with the tasks in `python-worker/`. */
 export function describePythonWorker(interpreter: string): void {
-  describe.concurrent('the worker command', () => {
+  describe('the worker command', () => {
     beforeAll(async () => {
       python = interpreter
       broker = await startHttpBroker()
     })
     afterAll(() => broker.kill())
-    testChildren()
-    testStops()
-    testReports()
+    describe.concurrent('child processes', () => {
+      testChildren()
+      testReports()
+    })
+    // Linux gives each session an equal share of the CPU (autogroup), and each child leads a session. While the
+    // children of concurrent tests start, the broker and the parents can starve for longer than these deadlines.
+    describe('leases and timeouts', testDeadlines)
   })
 }
 
 function testChildren(): void {
-  it('renews the lease of a task that holds the GIL', async (context) => {
-    const { run } = await start(context, '--lease', '3')
-    const job = await run('hold_gil', { seconds: 4 })
-    context.expect(job.attempts).toMatchObject([{ outcome: 'completed' }])
+  it('takes its children and their subprocesses with it when it is killed', async (context) => {
+    const { worker, enqueue } = await start(context)
+    await enqueue('orphan')
+    await worker.waitFor('stdout', /holding/)
+    // This resolves when no process has the worker's stdout any more.
+    context.expect(await worker.kill('SIGKILL')).toMatchObject({ signal: 'SIGKILL' })
   })
 
   it('runs the next job after an asyncio task has called sys.exit', async (context) => {
@@ -127,7 +133,13 @@ function testChildren(): void {
   })
 }
 
-function testStops(): void {
+function testDeadlines(): void {
+  it('renews the lease of a task that holds the GIL', async (context) => {
+    const { run } = await start(context, '--lease', '3')
+    const job = await run('hold_gil', { seconds: 4 })
+    context.expect(job.attempts).toMatchObject([{ outcome: 'completed' }])
+  })
+
   it('ends a timed-out task and its subprocess before the retry, and logs one error', async (context) => {
     const { worker, run, tracked } = await start(context)
     const job = await run('hang', { is_stubborn: true }, { timeout_ms: 500, ...TWO_ATTEMPTS })
@@ -153,14 +165,6 @@ function testStops(): void {
     context.expect(await tracked()).toBeUndefined()
   })
 
-  it('takes its children and their subprocesses with it when it is killed', async (context) => {
-    const { worker, enqueue } = await start(context)
-    await enqueue('orphan')
-    await worker.waitFor('stdout', /holding/)
-    // This resolves when no process has the worker's stdout any more.
-    context.expect(await worker.kill('SIGKILL')).toMatchObject({ signal: 'SIGKILL' })
-  })
-
   it('ends a task before its lease does if the parent is suspended', async (context) => {
     const { worker, enqueue } = await start(context, '--lease', '3')
     await enqueue('hold_gil', { seconds: 600 })
@@ -170,9 +174,7 @@ function testStops(): void {
       context.expect((await runCommand('ps', ['-o', 'stat=', '-p', pid!])).stdout).toMatch(/Z/),
     )
   })
-}
 
-function testReports(): void {
   it('cancels an async Django task, mails its failure once, and logs each line once', async (context) => {
     const { worker, run } = await start(context, '--settings', 'mysite.settings')
     const options = { name: 'mysite.tasks.wait', ...TWO_ATTEMPTS }
@@ -184,7 +186,9 @@ function testReports(): void {
     context.expect(stderr.match(/ERROR \w+/g)).toEqual(['ERROR millrace', 'ERROR millrace'])
     context.expect(stderr.match(/waiting for 600/g)).toHaveLength(1)
   })
+}
 
+function testReports(): void {
   it.for(['processes', 'threads'])('reports each final failure once, with %s', async (pool, context) => {
     const { worker, enqueue, ended, run, tracked } = await start(context, '-P', pool, '--stop-timeout', '0s')
     context.expect((await run('decline', {}, TWO_ATTEMPTS)).attempts).toMatchObject([
