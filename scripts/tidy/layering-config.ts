@@ -620,6 +620,11 @@ export const EDGES: readonly Edge[] = [
     modules: ['node:worker_threads'],
   },
   { files: ['src/base/error-boundary.ts', 'src/broker/partition/scrubber.ts'], modules: ['node:events'] },
+  // `addAbortListener` also fires for a client that has already disconnected.
+  {
+    files: ['src/gateway/http/profile-routes.ts', 'src/gateway/http/route-authorization.ts'],
+    modules: ['node:events'],
+  },
   {
     files: ['src/storage/files/node-file-system.ts'],
     modules: ['node:fs', 'node:path', 'node:util'],

@@ -52,7 +52,10 @@ export interface HttpRequest<Path = ParameterValues, Query = ParameterValues, Bo
   readonly reserveResponse?: (bytes: number) => Promise<void>
   /** The port that the client connected to. */
   readonly localPort?: number | undefined
-  /** Fires if the client disconnects before the response is sent. */
+  /**
+   * Fires if the client disconnects before the response is sent. That can be before the handler starts, which
+   * `addEventListener` misses and `addAbortListener` from `node:events` does not.
+   */
   readonly aborted: AbortSignal
 }
 

@@ -1,4 +1,4 @@
-import { once } from 'node:events'
+import { addAbortListener, once } from 'node:events'
 import { connect, Socket } from 'node:net'
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { LISTENER_OPTIONS } from '../../../test/support/fixtures/http-listener-options.ts'
@@ -46,7 +46,7 @@ const longPollRoute: HttpRoute = {
   handle: ({ aborted }) =>
     new Promise((resolve) => {
       waitingCount++
-      aborted.addEventListener('abort', () => {
+      addAbortListener(aborted, () => {
         waitingCount--
         resolve(jsonResponse(200, {}))
       })

@@ -1,4 +1,4 @@
-import { once } from 'node:events'
+import { addAbortListener, once } from 'node:events'
 import { connect } from 'node:net'
 import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
@@ -247,7 +247,7 @@ describe('long polls', () => {
       requires: 'authentication',
       longPolls: true,
       handle: ({ aborted }) =>
-        new Promise((resolve) => aborted.addEventListener('abort', () => resolve(jsonResponse(200, {})))),
+        new Promise((resolve) => addAbortListener(aborted, () => resolve(jsonResponse(200, {})))),
     }
     const url = await open({ connectionsMax: 4 }, [...ROUTES, longPollRoute])
     const controller = new AbortController()
@@ -325,9 +325,7 @@ describe('shutdown', () => {
       requires: 'authentication',
       handle: ({ aborted }) => {
         onRequest()
-        return new Promise((resolve) =>
-          aborted.addEventListener('abort', () => resolve(jsonResponse(200, {}))),
-        )
+        return new Promise((resolve) => addAbortListener(aborted, () => resolve(jsonResponse(200, {}))))
       },
     }
     const url = await open({}, [never])

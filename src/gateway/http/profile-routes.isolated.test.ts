@@ -67,6 +67,10 @@ test('stops profiling when the client disconnects', async () => {
   expect((await pending).status).toBe(200)
 })
 
+test('does not keep profiling for a client that disconnected before the request started', async () => {
+  expect((await createFixture().request('cpu', { aborted: AbortSignal.abort() })).status).toBe(200)
+})
+
 test.each(['0', '-1', '301', 'x', '1e3', ''])('rejects seconds=%s', async (seconds) => {
   expect((await createFixture().request('cpu', { query: { seconds } })).status).toBe(400)
 })

@@ -1,3 +1,4 @@
+import { addAbortListener } from 'node:events'
 import type { HttpRequest, HttpResponse, HttpRoute } from '../../endpoint/http-route.ts'
 import { number } from '../../endpoint/json-schemas.ts'
 import { gatewayProblemResponse } from './problem.ts'
@@ -81,10 +82,9 @@ async function recordProfile(
       `the profile duration in seconds must be a number greater than 0 and at most ${SECONDS_MAX}`,
     )
   if (profiler.isRunning) return busyResponse()
-  const stop = (): void => profiler.stop()
-  request.aborted.addEventListener('abort', stop)
+  const listener = addAbortListener(request.aborted, () => profiler.stop())
   const profile = await profiler.record(kind, durationMs)
-  request.aborted.removeEventListener('abort', stop)
+  listener[Symbol.dispose]()
   return attachment(`millrace.${kind}profile`, profile)
 }
 

@@ -1,3 +1,4 @@
+import { addAbortListener } from 'node:events'
 import { Readable } from 'node:stream'
 import { permissionDeniedResponse } from '../../endpoint/http-problem.ts'
 import type { HttpRequest, HttpResponse, HttpRoute } from '../../endpoint/http-route.ts'
@@ -45,7 +46,7 @@ export function withStreamAuthorization(
   if (request.isAllowed === ALLOW_ALL_CHECK && isRevoked === undefined) return response
   const permissions = [...requiredPermissions(route, request)]
   // The generator alone would not stop until the next chunk arrives.
-  request.aborted.addEventListener('abort', () => body.destroy(), { once: true })
+  addAbortListener(request.aborted, () => body.destroy())
   const chunks = authorizedChunks(
     body,
     () => isRevoked?.() !== true && findMissingPermission(request.isAllowed, permissions) === null,

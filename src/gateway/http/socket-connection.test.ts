@@ -1,4 +1,4 @@
-import { once } from 'node:events'
+import { addAbortListener, once } from 'node:events'
 import { connect } from 'node:net'
 import { Readable } from 'node:stream'
 import { describe, expect, it, onTestFinished } from 'vitest'
@@ -40,7 +40,7 @@ async function open(options: Partial<HttpListenerOptions> = {}, ...extraRoutes: 
         new Promise((resolve) => {
           const finish = (text: string) => waiting.delete(finish) && resolve(jsonResponse(200, text))
           waiting.add(finish)
-          aborted.addEventListener('abort', () => finish('aborted'))
+          addAbortListener(aborted, () => finish('aborted'))
         }),
     },
   )
@@ -120,6 +120,29 @@ describe('a call', () => {
     client.webSocket.terminate()
     await until(() => waiting.size + endpoint.connectionCount === 0)
     await expect.poll(() => endpoint.memory.usedBytes + endpoint.waiting.usedBytes).toBe(0)
+  })
+
+  it('frees its memory if it is cancelled before its handler starts', async () => {
+    const started = deferred<void>()
+    const warmedUp = deferred<void>()
+    const { url, endpoint } = await open(
+      {},
+      {
+        ...POST,
+        path: '/cold',
+        warmUp: () => warmedUp.promise,
+        handle: ({ aborted }) => {
+          started.resolve()
+          return new Promise((resolve) => addAbortListener(aborted, () => resolve(jsonResponse(200, {}))))
+        },
+      },
+    )
+    const client = await openCallSocket(url)
+    client.webSocket.send('[7,"POST","/cold",{},0]\n[7]\n')
+    await client.call('POST', '/echo/a')
+    warmedUp.resolve()
+    await started.promise
+    await expect.poll(() => endpoint.memory.usedBytes).toBe(0)
   })
 
   it('gets a binary response, but no stream', async () => {
